@@ -112,6 +112,7 @@ def test_scheduled_messages_are_filtered_and_shown(start_broker):
     assert "job 3" in node.command("scheduled", "show", jobs[0]["id"]).stdout
 
 
+@pytest.mark.long
 def test_a_body_of_40_mib_is_downloaded_from_any_node(cluster, name):
     body = random.Random(1).randbytes(40 << 20)
     client = Client(cluster.master_node().address("stomp"))
@@ -125,6 +126,7 @@ def test_a_body_of_40_mib_is_downloaded_from_any_node(cluster, name):
     node.request("DELETE", f"/api/v1/queues/{name}")
 
 
+@pytest.mark.long
 def test_the_list_of_queues_has_rates(start_broker):
     node = start_broker()
     node.request("PUT", "/api/v1/queues/idle")

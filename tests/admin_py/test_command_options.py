@@ -168,6 +168,7 @@ def test_client_commands_take_address_and_ca_from_the_configuration(tmp_path):
         assert node.command("bench", "--count", "10", "--warmup", "1ms").returncode == 0
 
 
+@pytest.mark.long
 def test_the_configuration_of_a_replica_leads_to_the_master(tmp_path):
     with Cluster(tmp_path) as cluster:
         assert_round_trip(cluster.replica_node())

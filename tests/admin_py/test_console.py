@@ -173,6 +173,7 @@ def test_every_page_fits_a_narrow_window(tab, client, name):
     console.follow("Topics", console.page.locator(".sidebar"))
 
 
+@pytest.mark.long
 def test_the_theme_follows_the_system_until_it_is_switched(tab):
     console = tab(color_scheme="dark")
     console.open("")
@@ -182,6 +183,7 @@ def test_the_theme_follows_the_system_until_it_is_switched(tab):
     expect(console.page.locator("body")).to_have_css("background-color", "rgb(245, 246, 249)")
 
 
+@pytest.mark.long
 def test_queues_are_searched_sorted_and_paged(console, client, name):
     for number in range(52):
         client.connection.send(f"/queue/{name}.{number:02}", "x")
@@ -255,6 +257,7 @@ def test_messages_are_browsed_moved_copied_and_deleted(console, client, name):
     expect(console.page.locator("#reason")).to_contain_text("not in the queue")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("is_stopped", [False, True])
 def test_a_long_operation_continues_until_its_dialog_is_closed(console, client, name, is_stopped):
     """The form of an unfinished operation is simulated, because the server pauses only after a time."""
@@ -292,6 +295,7 @@ def test_a_stale_page_does_not_delete_another_message(tab, client, name):
     assert previews(stale) == ["newer"]
 
 
+@pytest.mark.long
 def test_sent_bodies_reach_a_client_and_are_displayed(console, client, name, tmp_path):
     page, text, data = console.page, '\n{"id":12345678901234567890123,\n"price":1.10}', bytes(range(256))
     (tmp_path / "data").write_bytes(data)
@@ -338,6 +342,7 @@ def test_sent_bodies_reach_a_client_and_are_displayed(console, client, name, tmp
     assert (frame.body.decode(), frame.headers["region"], frame.headers["priority"]) == (text, "EU", "8")
 
 
+@pytest.mark.long
 def test_dead_letters_are_grouped_and_retried(console, client, name):
     for origin, count in ((f"{name}.a", 3), (f"{name}.b", 1)):
         fill(client, origin, count)
@@ -356,6 +361,7 @@ def test_dead_letters_are_grouped_and_retried(console, client, name):
     assert client.bodies(3) == [b"body-0.", b"body-1.", b"body-2."]
 
 
+@pytest.mark.long
 def test_connections_subscriptions_and_schedules(console, connect, client, name):
     victim = connect(**{"client-id": name})
     victim.subscribe(f"/topic/{name}")
@@ -382,6 +388,7 @@ def test_connections_subscriptions_and_schedules(console, connect, client, name)
     assert console.act("Delete all") == "Deleted 2 scheduled messages."
 
 
+@pytest.mark.long
 def test_prepared_transactions_are_completed(console, node, name):
     if not Path("/usr/share/java/activemq-client.jar").exists():
         not_tested("no ActiveMQ client: run `make deps DEPS=tests`")
@@ -401,6 +408,7 @@ def test_prepared_transactions_are_completed(console, node, name):
     expect(console.page.locator("td:nth-child(2)")).to_have_text(["1", "0"])
 
 
+@pytest.mark.long
 def test_reload_reports_each_node(console):
     console.open("nodes")
     assert console.act("Reload configuration").startswith("Reloaded 1 of 1 node. alone: ")
@@ -495,6 +503,7 @@ def test_old_links_lead_to_the_right_page_and_change_nothing(console, client, na
     assert console.confirm() == "Deleted 1 message."
 
 
+@pytest.mark.long
 def test_an_action_needs_only_the_keyboard(console, client, name):
     fill(client, name, 2)
     page, focused = console.page, console.page.locator(":focus")
@@ -546,6 +555,7 @@ def test_live_updates_leave_the_user_alone(console, client, name):
     expect(page.locator("td.number").first).to_have_text("4")
 
 
+@pytest.mark.long
 def test_a_backlog_is_browsed_and_purged(console, tab, node, client, name):
     console.open("subscriptions")
     console.act("Create subscription", client_id=MARKUP, name=name, topic=name)
@@ -569,12 +579,14 @@ def test_a_backlog_is_browsed_and_purged(console, tab, node, client, name):
     assert console.act("Purge") == "Deleted 1 message."
 
 
+@pytest.mark.long
 def test_backticks_in_a_message_become_code_and_markup_stays_text(console):
     console.open("subscription", name="<i>`<b>`")
     expect(console.page.locator("#reason > *")).to_have_text(["<b>"])
     expect(console.page.locator("#reason")).to_contain_text('"<i><b>"')
 
 
+@pytest.mark.long
 def test_a_scheduled_message_is_found_and_shown(console, node, client, name):
     schedule(client, name)
     console.open("scheduled", search=name, selector="JMSPriority = 9")
@@ -590,6 +602,7 @@ def test_a_scheduled_message_is_found_and_shown(console, node, client, name):
     assert console.act("Delete") == "Deleted 1 scheduled message."
 
 
+@pytest.mark.long
 def test_a_page_on_a_replica_survives_a_failover(tab, cluster, name):
     replica, master = cluster.replica_node(), cluster.master()["master"]
     [third] = cluster.nodes.keys() - {master, replica.key("node")}

@@ -229,6 +229,7 @@ def test_files_are_read_only_until_they_are_adopted(start_broker):
     assert not call(node, "POST", "/adopt", expected_version=1)["changed"]
 
 
+@pytest.mark.long
 def test_ten_thousand_users_and_a_thousand_rules(start_broker):
     node = start_broker(TOKEN)
     hashed = replicamq("hash-password", "a", stdin="hunter2").stdout.strip().removeprefix("a:")

@@ -88,6 +88,7 @@ def test_user_commands_follow_the_users_from_the_files_into_the_store(tmp_path):
     assert "no effect if the broker has stored definitions" in run(broker, "user remove ann")
 
 
+@pytest.mark.long
 def test_user_list_reads_every_page(broker):
     names = {f"u{number}" for number in range(1_001)}
     run(broker, "definitions apply -", SHOP + "".join(f'[[user]]\nname = "{name}"\ngroups = "a"\n' for name in names))

@@ -108,6 +108,7 @@ def test_invalid_forged_and_unauthorized_requests_change_nothing(api):
     assert api("GET", LIST, "user")["version"] == 1
 
 
+@pytest.mark.long
 def test_files_are_read_only_until_they_are_adopted(files, console):
     expect(console.row("olga")).to_contain_text("operators")
     assert "olga-pw" not in console.page.content()
@@ -156,6 +157,7 @@ def test_forms_create_a_user_a_rule_a_role_and_a_policy(api, console):
         expect(console.row("queue shop.>")).to_contain_text(result)
 
 
+@pytest.mark.long
 def test_a_quota_is_added_changed_and_deleted(api, console):
     def poll():
         return api.node.get("/api/message/orders.a?type=queue&readTimeout=0", login=("olga", "olga-pw")).status
@@ -196,6 +198,7 @@ def test_a_concurrent_change_is_shown_before_it_is_overwritten(api, console):
     assert settings(api, "user", "olga")["groups"] == ["theirs"]
 
 
+@pytest.mark.long
 def test_lists_are_searched_and_paged(api, console):
     tables = "".join(f'[[permission]]\nqueue = "q.{number:03}"\nread = "g{number % 2}"\n' for number in range(120))
     api("POST", "/definitions", body={"toml": tables + "#" * (3 << 20)})

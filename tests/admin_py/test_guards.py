@@ -352,6 +352,7 @@ def test_oversized_requests_are_refused(broker):
     assert broker.get("/api/v1/status").status == 200
 
 
+@pytest.mark.long
 def test_idle_strangers_lose_their_connection_slots(start_broker):
     broker = start_broker("admin_connections_max = 16")
     strangers = [socket.create_connection(broker.address("admin"), timeout=60) for _ in range(16)]

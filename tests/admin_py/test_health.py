@@ -111,6 +111,7 @@ def test_losing_one_node_and_then_the_quorum_shows_everywhere(cluster, roles):
     assert report["problems"][0]["code"] == "no_master" and report["recent_elections"][0]["master"] == ""
 
 
+@pytest.mark.long
 def test_a_frozen_master_delays_no_check_and_charts_continue(cluster, roles, name):
     master, *replicas = roles
     node, chart = cluster.nodes[replicas[0]], f"/api/v1/queues/{name}/history"
@@ -178,6 +179,7 @@ def test_a_full_store_and_its_blocked_producer_are_problems(start_broker):
     client.close()
 
 
+@pytest.mark.long
 def test_a_quiet_queue_has_a_chart_once_it_is_asked_for(cluster, roles, name):
     replica, chart = cluster.nodes[roles[1]], f"/api/v1/queues/{name}/history"
     client = Client(cluster.nodes[roles[0]].address("stomp"))

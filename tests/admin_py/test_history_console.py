@@ -10,6 +10,7 @@ from support.clients.bulk import Bulk
 from support.clients.stomp import Client
 from support.failover.observe import metric
 from support.history import POLICY
+from support.matrix import long_except
 
 MARKUP = "<script>alert(1)</script>"
 
@@ -27,7 +28,7 @@ def console(browser, start_broker):
     assert console.faults == []
 
 
-@pytest.mark.parametrize("button", ["Purge", "Delete queue"])
+@pytest.mark.parametrize("button", long_except(["Purge", "Delete queue"], "Purge"))
 def test_one_button_undoes_a_deletion(console, button):
     console.control(button).click()
     expect(console.page.locator("dialog")).to_contain_text("can be undone from history")
@@ -37,6 +38,7 @@ def test_one_button_undoes_a_deletion(console, button):
     assert metric(console.node, "messages") == 2
 
 
+@pytest.mark.long
 def test_the_search_continues_through_a_backlog(console):
     console.act("Purge")
     with Bulk(console.node.address("stomp")) as client:
@@ -53,6 +55,7 @@ def test_the_search_continues_through_a_backlog(console):
     expect(page.locator("#searched")).to_contain_text("Not found.")
 
 
+@pytest.mark.long
 def test_filtered_entries_are_replayed_elsewhere_and_erased(console):
     console.act("Purge")
     console.follow("History")

@@ -9,6 +9,7 @@ import pytest
 from support.activemq.http import Jolokia
 from support.brokers.nodes import WAIT_SECONDS, Standalone, until
 from support.clients.grpc import RefusedError, browse_request, connect, field, send_request
+from support.matrix import long_except
 from test_rest import FORM, receive, send, start_request, url
 
 # Each direction's share is 4 MiB, so these bodies take turns.
@@ -50,6 +51,7 @@ def test_stalled_clients_give_way_and_small_requests_do_not_wait(tight, name):
     assert receive(tight, small).status == 204
 
 
+@pytest.mark.long
 def test_transfers_beyond_the_budget_take_turns_also_on_one_connection(tight, name):
     def transfer(number):
         queue = f"{name}.{number}"
@@ -107,7 +109,10 @@ def test_too_many_properties_are_refused_before_they_are_decoded(broker, name):
     assert receive(broker, f"queue://{name}").body == repeated
 
 
-@pytest.mark.parametrize("path", [url("refused"), "/amq", "/admin/send", "/api/jolokia", "/api/v1/topics/a/messages"])
+@pytest.mark.parametrize(
+    "path",
+    long_except([url("refused"), "/amq", "/admin/send", "/api/jolokia", "/api/v1/topics/a/messages"], url("refused")),
+)
 def test_the_client_of_an_oversized_body_gets_the_refusal(broker, path):
     for body in (bytes(40 << 20), iter([bytes(40 << 20)])):
         assert broker.request("POST", path, body).status == 413

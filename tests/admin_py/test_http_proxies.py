@@ -34,6 +34,7 @@ def proxy(folder, setting, port, broker):
 
 @pytest.mark.parametrize("api", ["rest", "ajax"])
 @pytest.mark.parametrize("setting", ["nginx", *HAPROXY])
+@pytest.mark.matrix
 def test_a_queue_drains_through_a_proxy(start_broker, tmp_path, setting, api):
     broker, (port,) = start_broker(f'security_token = "{TOKEN}"'), free_ports(1)
     received = Counter()

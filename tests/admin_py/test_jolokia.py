@@ -172,6 +172,7 @@ def test_names_that_collide_are_never_confused(jolokia, stomp, name):
     assert jolokia.read(jolokia.queue(f"{name}_x"), "Name") == f"{name}_x"
 
 
+@pytest.mark.long
 def test_a_pattern_reads_thousands_of_queues(start_broker):
     node = start_broker('store = "memory"')
     jolokia, count = Jolokia(node), 3_000

@@ -10,6 +10,8 @@ from support.activemq.http import DOMAIN, Jolokia, reference
 from support.brokers.nodes import Standalone, until
 from support.clients.stomp import Client
 
+pytestmark = pytest.mark.long
+
 BROKER = f"{DOMAIN}:type=Broker,brokerName=localhost"
 QUEUE = f"{BROKER},destinationType=Queue,destinationName=orders"
 HEALTH = f"{BROKER},service=Health"

@@ -191,6 +191,7 @@ def test_temporary_destinations_are_managed_and_never_stored(node, jolokia, conn
 
 @pytest.mark.parametrize("restarts", [False, True])
 @pytest.mark.parametrize("topics", ["a", ">"])
+@pytest.mark.matrix
 def test_messages_are_removed_from_one_durable_subscription(node, jolokia, connect, name, topics, restarts):
     stomp, topic = connect(name), f"{name}.a"
     stomp.subscribe(f"/topic/{name}.{topics}", ack="client", **DURABLE)

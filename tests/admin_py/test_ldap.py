@@ -8,6 +8,7 @@ import pytest
 from cluster_handle import free_ports
 from support.brokers.nodes import Standalone, replicamq, until
 from support.clients.logins import connect, is_member, java_logins, log_in, may_send, rules
+from support.matrix import long_except
 from support.services.legacy_certificates import REQUIREMENTS, legacy_certificate
 from support.services.slapd import BASE, MANAGER, MANAGER_PASSWORD, Slapd, dn, group, person
 
@@ -120,7 +121,7 @@ def test_tls_needs_the_right_authority(configure, slapd, start_tls):
     assert "not valid for name" in node.log()
 
 
-@pytest.mark.parametrize("form", REQUIREMENTS)
+@pytest.mark.parametrize("form", long_except(REQUIREMENTS, "common-name"))
 def test_a_legacy_certificate_works_or_the_log_says_what_it_needs(configure, tmp_path, form):
     legacy = legacy_certificate(tmp_path / "legacy", form)
     with closing(Slapd(tmp_path, certificate="legacy/server")) as server:

@@ -194,6 +194,7 @@ def test_nodes_without_a_trusted_certificate_are_refused(secured, authority, for
         anonymous.recv(1)
 
 
+@pytest.mark.long
 def test_a_snapshot_is_sent_with_a_renewed_certificate(secured, authority):
     master, node = secured.master_node(), secured.replica_node()
     client = Client(master.address("stomp"))

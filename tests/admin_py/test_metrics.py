@@ -142,6 +142,7 @@ def test_names_stay_text_and_sums_over_nodes_count_a_message_once(prometheus, cl
     until("Prometheus has the queue", lambda: prometheus.query(depth) == [({}, 3)])
 
 
+@pytest.mark.long
 def test_every_query_of_the_dashboard_has_a_result(prometheus, client, name):
     dashboard = json.loads((MONITORING / "grafana.json").read_text())
     queries = [target["expr"] for panel in dashboard["panels"] for target in panel.get("targets", [])]
@@ -161,6 +162,7 @@ def test_every_query_of_the_dashboard_has_a_result(prometheus, client, name):
         until(query, lambda query=query: has_result(query))
 
 
+@pytest.mark.long
 def test_the_alerts_use_real_metrics_and_notice_real_faults(prometheus, cluster, client, name):
     rules = {
         rule["name"].removeprefix("ReplicaMQ"): rule["query"] for rule in prometheus.api("rules")["groups"][0]["rules"]

@@ -1,6 +1,6 @@
 """Permission rules with stomp.py and ActiveMQ's Java client: operation × protocol × right.
 
-With PERMISSIONS_AGAINST=activemq, `-k needs_its_rights` runs the table against Debian's ActiveMQ with the same rules.
+With PERMISSIONS_AGAINST=activemq, `--long -k needs_its_rights` runs the table against Debian's ActiveMQ.
 """
 
 import json
@@ -56,6 +56,8 @@ TABLE = (
     ("temporary", "temp-queue://", "rwa"),
     ("delete", "queue://{}", "a"),
 )
+# The first row of each operation. The core's `each_operation_needs_exactly_its_rights` covers the other destinations.
+FIRST_ROWS = {row[0]: row for row in reversed(TABLE)}.values()
 JMS_ONLY = ("producer", "delete")
 
 
@@ -207,7 +209,12 @@ def applies(speaks, operation):
 
 @pytest.mark.parametrize(
     ("speaks", "operation", "url", "needs"),
-    [(speaks, *row) for row in TABLE for speaks in ("stomp", "jms") if applies(speaks, row[0])],
+    [
+        pytest.param(speaks, *row, marks=() if row in FIRST_ROWS else pytest.mark.long)
+        for row in TABLE
+        for speaks in ("stomp", "jms")
+        if applies(speaks, row[0])
+    ],
 )
 def test_an_operation_needs_its_rights(request, secured, stomp, name, speaks, operation, url, needs):
     protocol, url = request.getfixturevalue(speaks), url.format(name)

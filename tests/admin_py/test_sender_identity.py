@@ -17,7 +17,7 @@ REMOVED = ("JMSXUserID IS NULL", ["null", "null"])
     ("configuration", "selector", "expected"),
     [
         pytest.param("", *KEPT, id="default"),
-        pytest.param('compatibility = "activemq"' + rules(), *KEPT, id="rules-without-logins"),
+        pytest.param('compatibility = "activemq"' + rules(), *KEPT, id="rules-without-logins", marks=pytest.mark.long),
         pytest.param("populate_jmsx_user_id = true", *REMOVED, id="populated"),
         pytest.param("client_login = true\nanonymous_access = true", *REMOVED, id="logins"),
     ],

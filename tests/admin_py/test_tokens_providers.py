@@ -48,6 +48,7 @@ def test_a_reload_drops_a_withdrawn_key(start_broker):
         until("the token is refused", lambda: INVALID in log_in(node, None, token))
 
 
+@pytest.mark.long
 def test_a_token_with_200_groups_fits(start_broker):
     with Issuer() as issuer:
         node = start_broker(COMMON + issuer.table())

@@ -128,7 +128,7 @@ def test_a_bad_reply_ends_the_connection_and_the_node_keeps_serving(node, proxy,
     assert_survives(node, proxy, kind)
 
 
-@pytest.mark.parametrize("kind", ["huge count", "huge frame", "huge data", "truncated"])
+@pytest.mark.parametrize("kind", long_except(["huge count", "huge frame", "huge data", "truncated"], "huge count"))
 def test_the_same_holds_over_tls(tls_node, proxy, kind):
     assert_survives(tls_node, proxy, kind)
 
