@@ -92,7 +92,7 @@ def test_a_cluster_runs_from_the_generated_files(zookeeper, shell, tmp_path):
     assert "replicated" in received.splitlines()
 
 
-@pytest.mark.parametrize("secured_by", [None, "{node}.toml", "definitions.toml"])
+@pytest.mark.parametrize("secured_by", [pytest.param(None, marks=pytest.mark.long), "{node}.toml", "definitions.toml"])
 def test_the_first_master_hands_over_only_to_a_node_with_logins(zookeeper, shell, tmp_path, secured_by):
     etc = tmp_path / "etc"
     output = shell.run(*INIT, *["127.0.0.1"] * 3, "--config-directory", etc, "--data-directory", tmp_path / "data")

@@ -260,6 +260,7 @@ def test_a_non_persistent_broker_that_dials_two_others(start, connect):
         assert receive(connect(other), f"{QUEUE}.{other.port}") == TEXTS
 
 
+@pytest.mark.long
 def test_a_broker_bridged_to_a_master_and_slave(start, connect, tmp_path):
     a = start(network("masterslave:(tcp://0.0.0.0:61617,tcp:// 0.0.0.0:61618)") + store(KAHADB), "a")
     content = network("static:(tcp:// 0.0.0.0:61616)") + store(f'<kahaDB directory="{tmp_path}/kahadb"/>')

@@ -140,6 +140,7 @@ def test_unfinished_qos_2_handshakes_continue(source, target, file):
         assert device.receive().payload == b"next"
 
 
+@pytest.mark.long
 def test_retained_messages_span_pages_and_replace_none(source, target, file):
     expected = {f"many/{number}": b"%d" % number for number in range(1_100)}
     with Raw(source.mqtt, "filler") as filler:

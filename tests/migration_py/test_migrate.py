@@ -198,6 +198,7 @@ def test_a_dry_run_changes_nothing(old, new, jms, queue):
     assert take(jms, old, queue, 20) == numbers(20)
 
 
+@pytest.mark.long
 def test_a_dry_run_explains_a_count_that_is_too_low(old, jms, queue):
     jms(old, ("send-numbers", queue, 0, 450))
 
