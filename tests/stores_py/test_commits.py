@@ -80,7 +80,9 @@ def test_a_send_is_confirmed_only_after_the_commit(group, database, link, client
     check_stored_once(group, database, client, receipts)
 
 
-@pytest.mark.parametrize("kill", [pytest.param(False, id="clean"), pytest.param(True, id="killed")])
+@pytest.mark.parametrize(
+    "kill", [pytest.param(False, id="clean", marks=pytest.mark.long), pytest.param(True, id="killed")]
+)
 def test_clients_stay_connected_and_wait_while_the_database_restarts(groups, database, kill):
     group = groups.start(database)
     client, consumer = group.client(), group.consumer(QUEUE, ack="client-individual")
@@ -96,7 +98,7 @@ def test_clients_stay_connected_and_wait_while_the_database_restarts(groups, dat
     assert database.depths() == {"queue://orders": 2}
 
 
-@pytest.mark.mariadb
+@pytest.mark.long
 def test_clients_wait_while_the_server_is_read_only_for_a_time(group, database, link, client):
     with database.read_only():
         link.cut()

@@ -27,6 +27,7 @@ def host_list(database, first, second):
     return database.url(second).replace("://", f"://127.0.0.1:{first},")
 
 
+@pytest.mark.long
 def test_a_reconnection_starts_with_the_host_that_worked_last(groups, database, link):
     silent = groups.beneath.enter_context(socket.create_server(("127.0.0.1", 0)))
     first = groups.beneath.enter_context(FaultyProxy(silent.getsockname()[1]))
@@ -51,7 +52,7 @@ def test_the_master_moves_on_from_a_host_that_falls_silent(groups, database, lin
     assert (client.inbox.receipts, database.run("SELECT EPOCH FROM ACTIVEMQ_LOCK")) == ({"sent"}, [["1"]])
 
 
-@pytest.mark.mariadb
+@pytest.mark.long
 @pytest.mark.only("mariadb", "mysql")
 def test_a_host_with_innodb_read_only_is_skipped(groups, database, kind):
     reader = groups.beneath.enter_context(Server(kind))
@@ -89,6 +90,7 @@ def start_behind_link(groups, database, link):
     return start
 
 
+@pytest.mark.long
 @pytest.mark.timing
 def test_a_single_broker_keeps_its_clients_through_a_stall_and_serves_none(database, link, start_behind_link):
     group = start_behind_link()
@@ -128,6 +130,7 @@ def test_no_burst_of_heartbeats_follows_a_stall(database, link, start_behind_lin
         assert beats <= 1 + (time.monotonic() - last_beat) // 1.5
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("size", "compatibility"), [(2, "activemq"), (1, "replicamq")])
 def test_otherwise_a_stall_closes_the_clients(link, start_behind_link, size, compatibility):
     client = start_behind_link(size, compatibility).client()

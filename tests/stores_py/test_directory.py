@@ -32,7 +32,7 @@ def replace(path):
     [
         pytest.param(remove, [MASTER_LOCK], id="master-removed"),
         pytest.param(replace, [STORE_LOCK], id="store-replaced"),
-        pytest.param(remove, [STORE_LOCK, MASTER_LOCK], id="both-removed"),
+        pytest.param(remove, [STORE_LOCK, MASTER_LOCK], id="both-removed", marks=pytest.mark.long),
         pytest.param(replace, [MASTER_LOCK], id="master-replaced", marks=pytest.mark.long),
         pytest.param(remove, [STORE_LOCK], id="store-removed", marks=pytest.mark.long),
         pytest.param(replace, [STORE_LOCK, MASTER_LOCK], id="both-replaced", marks=pytest.mark.long),

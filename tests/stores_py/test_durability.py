@@ -7,6 +7,7 @@ import subprocess
 import pytest
 
 from support.brokers.nodes import until
+from support.matrix import long_except
 from support.networks.traffic import numbered
 from support.services.databases import Server
 
@@ -28,7 +29,9 @@ def reloaded(server, name, value):
 
 
 @pytest.mark.only("postgres")
-@pytest.mark.parametrize("configured", ["on", "off", "local", "remote_write", "remote_apply"])
+@pytest.mark.parametrize(
+    "configured", long_except(["on", "off", "local", "remote_write", "remote_apply"], "off", "local", "remote_write")
+)
 def test_commits_are_synchronous_whatever_the_server_is_set_to(groups, database, configured):
     """A column's default records the setting of the session that inserts the row."""
     with reloaded(database.server, "synchronous_commit", configured):
@@ -71,7 +74,7 @@ def test_a_setting_that_becomes_unsafe_is_logged_once(groups, database):
     assert group.log().count(WARNING) == len(names)
 
 
-@pytest.mark.mariadb
+@pytest.mark.long
 @pytest.mark.only("mariadb", "mysql")
 def test_a_binary_log_that_is_not_synced_is_logged(groups, kind):
     server = Server(kind)
@@ -92,6 +95,7 @@ def reports(broker):
     return "lost committed transactions" in broker.log(), "store_rolled_back" in codes, float(metric.split()[-1]) == 1
 
 
+@pytest.mark.long
 def test_every_broker_reports_a_database_that_returns_with_older_data(groups, kind):
     """An earlier copy of the server's files stands for an asynchronous replica. Both outages outlast the lease."""
     server = groups.beneath.enter_context(Server(kind))

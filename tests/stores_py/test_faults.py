@@ -11,6 +11,7 @@ import pytest
 from load import Load, confirm_at
 from support.brokers.nodes import until
 from support.brokers.standbys import LONG_LEASE
+from support.matrix import long_except
 from support.seeds import SEED
 from tripwire import MARKER, Tripwire
 
@@ -126,8 +127,6 @@ def kill_database(scene):
 
 
 FAULTS = (kill, freeze, freeze_before_commit, freeze_in_packet, black_hole, reset, restart_database, kill_database)
-# Milder forms of other faults.
-VARIANTS = (freeze, reset, restart_database)
 
 
 def shuffled(faults):
@@ -139,9 +138,7 @@ def test_kills_on_a_shared_directory_lose_nothing(groups, directory, is_long):
     Scene(groups, directory, LONG_LEASE).run(*[kill] * (30 if is_long else 3))
 
 
-@pytest.mark.parametrize(
-    "fault", [pytest.param(fault, marks=pytest.mark.long) if fault in VARIANTS else fault for fault in FAULTS]
-)
+@pytest.mark.parametrize("fault", long_except(FAULTS, kill, freeze_before_commit, black_hole, kill_database))
 @pytest.mark.timing
 def test_a_fault_loses_nothing_and_only_one_master_confirms(groups, database, fault):
     Scene(groups, database).run(fault)

@@ -45,7 +45,7 @@ def standalone(groups, volume, **keys):
     return groups.create(Keys(directory=str(volume.path / "data")), 1, lease=None, **keys)
 
 
-@pytest.fixture(params=["standalone", "shared", "journal"])
+@pytest.fixture(params=["standalone", "shared", pytest.param("journal", marks=pytest.mark.long)])
 def on_volume(request, groups, servers):
     """Mounts a volume, and returns it with a group that keeps its files there."""
 
@@ -215,9 +215,10 @@ def drain_large(group, body):
                 bare.send(b"ACK\nid:%s\nreceipt:acknowledged\n\n\0" % headers[b"ack"])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("file_system", FILE_SYSTEMS)
-@pytest.mark.parametrize("limit", [None, pytest.param("0", marks=pytest.mark.long)])
-def test_impatient_producers_of_large_messages_do_not_fill_the_volume(groups, file_system, limit, is_long):
+@pytest.mark.parametrize("limit", [None, "0"])
+def test_impatient_producers_of_large_messages_do_not_fill_the_volume(groups, file_system, limit):
     """Each producer gives up on a blocked send and starts another, while the first one's body is still stored."""
     volume = mount(groups, 256, file_system)
     group = standalone(groups, volume, store_bytes_max=limit).start()
@@ -226,7 +227,7 @@ def test_impatient_producers_of_large_messages_do_not_fill_the_volume(groups, fi
     numbers, confirmed = itertools.count(), set()
 
     def produce(_):
-        for _ in range(12 if is_long else 6):
+        for _ in range(12):
             number = str(next(numbers))
             with contextlib.suppress(*DISCONNECTED), closing(StreamingClient(broker.address("stomp"))) as client:
                 client.connection.send("/queue/large", body, persistent="true", receipt=number, number=number)

@@ -151,6 +151,7 @@ def test_a_database_moves_into_journaled_mode_and_out_of_it(groups, database):
     has_depths(database, {})
 
 
+@pytest.mark.long
 @pytest.mark.timing
 def test_an_outage_shows_in_the_status_and_a_failed_last_checkpoint_in_the_log(groups, database):
     group = journaled(groups, database, NEVER, lease="1500ms").start()

@@ -11,7 +11,6 @@ from support.services.databases import Server
 from support.services.legacy_certificates import REQUIREMENTS, legacy_certificate
 
 
-@pytest.mark.mariadb
 @pytest.mark.parametrize(
     ("form", "protocol"),
     [
@@ -50,6 +49,7 @@ def test_the_broker_connects_or_says_what_the_certificate_needs(groups, kind, tm
     assert database.count("ACTIVEMQ_MSGS") == (3 if requirement else 4)
 
 
+@pytest.mark.long
 def test_a_version_1_client_certificate_with_a_der_key_is_presented(groups, tmp_path):
     legacy = legacy_certificate(tmp_path / "legacy", "version-1")
     openssl(legacy, "pkcs8", "-topk8", "-nocrypt", "-in", "server.key", "-outform", "DER", "-out", "key.pk8")

@@ -74,10 +74,11 @@ def test_faulty_replies_inside_tls_lose_and_repeat_nothing(group, database, prox
     check_ledger(group, proxy, [corrupt_payload, truncate, garbage] * (10 if is_long else 1))
 
 
-def test_a_starting_broker_survives_a_faulty_reply_at_each_step(group, database, proxy, is_long):
-    for step in range(48) if is_long else (0, 1, 2, 9):
+@pytest.mark.long
+def test_a_starting_broker_survives_a_faulty_reply_at_each_step(group, database, proxy):
+    for step in range(48):
         faults = [truncate, *malformed(database)]
-        for fault in faults if is_long and step < 5 else [faults[-step % len(faults)]]:
+        for fault in faults if step < 5 else [faults[-step % len(faults)]]:
             injection = proxy.inject(fault, skip=step)
             group.start()
             injection.wait_until_closed()

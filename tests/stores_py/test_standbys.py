@@ -94,6 +94,7 @@ def test_a_broker_that_is_stopped_while_it_takes_the_lease_releases_it(groups, d
     assert database.run("SELECT COALESCE(BROKER_NAME, 'free') FROM ACTIVEMQ_LOCK FOR UPDATE") == [["free"]]
 
 
+@pytest.mark.long
 def test_a_reload_reaches_every_broker_and_applies_after_a_takeover(groups, store):
     group = groups.start(store, 3)
     one, _, three = group.brokers
@@ -141,6 +142,7 @@ def test_a_broker_whose_clock_is_ahead_does_not_take_the_lease(groups, database)
     assert int(database.run("SELECT TIME FROM ACTIVEMQ_LOCK")[0][0]) < (time.time() + 3600) * 1000
 
 
+@pytest.mark.long
 def test_brokers_without_node_names_are_told_apart_by_their_ports(groups, store):
     group = groups.create(store)
     for broker in group.brokers:

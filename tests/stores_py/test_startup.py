@@ -116,7 +116,7 @@ def test_a_wrong_password_is_named(groups, database):
     assert "password" in error and database.user in error and "not-the-secret" not in error
 
 
-@pytest.mark.mariadb
+@pytest.mark.long
 def test_a_missing_database_is_named(groups, database):
     if not database.is_postgres:
         # To a user without rights on it, MySQL does not reveal whether a database exists.
@@ -125,11 +125,8 @@ def test_a_missing_database_is_named(groups, database):
     assert "absent" in error and re.search("(?i)does not exist|unknown database", error)
 
 
-@pytest.mark.mariadb
-@pytest.mark.parametrize(
-    "rights", ["no CREATE", "SELECT, INSERT, UPDATE", pytest.param("SELECT", marks=pytest.mark.long)]
-)
-@pytest.mark.matrix
+@pytest.mark.long
+@pytest.mark.parametrize("rights", ["no CREATE", "SELECT, INSERT, UPDATE", "SELECT"])
 def test_missing_rights_are_named(groups, database, rights):
     if rights != "no CREATE":
         database.run(schema(database))
@@ -137,14 +134,14 @@ def test_missing_rights_are_named(groups, database, rights):
     assert re.search("(?i)permission denied|command denied", error)
 
 
-@pytest.mark.mariadb
+@pytest.mark.long
 def test_a_read_only_server_is_named(groups, database):
     database.run(schema(database))
     with database.read_only():
         assert "read-only" in refusal(groups, database)
 
 
-@pytest.mark.mariadb
+@pytest.mark.long
 @pytest.mark.only(*MYSQL)
 def test_max_allowed_packet_must_be_4_mib_and_that_is_enough(groups, database):
     with database.server.setting("max_allowed_packet", 1 << 20):
@@ -176,6 +173,7 @@ def test_a_jdbc_url_selects_a_schema_and_the_first_server_that_answers(groups, d
     assert (database.tables("messaging"), database.tables()) == (list(TABLES), [])
 
 
+@pytest.mark.long
 def test_an_unreachable_server_is_waited_for(groups, database):
     broker = groups.create(database, 1).brokers[0]
     with database.server.stopped():
@@ -185,7 +183,7 @@ def test_an_unreachable_server_is_waited_for(groups, database):
     until("the broker serves", lambda: broker.passes("master"))
 
 
-@pytest.mark.mariadb
+@pytest.mark.long
 def test_tls_verifies_the_server(groups, database, tmp_path):
     full = "sslmode=verify-full" if database.is_postgres else "ssl-mode=VERIFY_IDENTITY"
     authority(tmp_path)

@@ -56,7 +56,7 @@ def test_a_waiting_message_is_one_row_until_it_is_consumed(groups, database):
     assert database.depths() == {"queue://invoices": 1}
 
 
-@pytest.mark.mariadb
+@pytest.mark.long
 def test_the_lock_row_holds_a_lease_by_the_clock_of_the_database(groups, database):
     now = "EXTRACT(EPOCH FROM clock_timestamp())" if database.is_postgres else "UNIX_TIMESTAMP(NOW(3))"
     lock = f"SELECT ID, BROKER_NAME, EPOCH, SCHEMA_VERSION, TIME - {now} * 1000 FROM ACTIVEMQ_LOCK"
@@ -90,10 +90,11 @@ def test_a_durable_subscription_is_one_row_and_keeps_its_messages(groups, databa
     assert [row[2] for row in database.run(rows)] == ["audit"]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("command", ["purge", "delete"])
-def test_the_rows_of_a_purged_or_deleted_queue_go_despite_a_failover(groups, database, command, is_long):
+def test_the_rows_of_a_purged_or_deleted_queue_go_despite_a_failover(groups, database, command):
     """Another session locks a row in the middle of the queue, which stops the deletion there until the master dies."""
-    count = 100_000 if is_long else 3000
+    count = 100_000
     group = groups.start(database)
     one, two = group.brokers
     broker = "tcp://{}:{}".format(*one.address("stomp"))

@@ -101,6 +101,7 @@ def require(database, what):
         database.run(f"ALTER USER {database.user} REQUIRE {what}")
 
 
+@pytest.mark.long
 def test_disable_does_not_encrypt(database, check):
     check(database, "disable")
     if not database.is_postgres:
@@ -108,8 +109,8 @@ def test_disable_does_not_encrypt(database, check):
         check(database, "disable", error="refused the login")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("mode", ["prefer", "require"])
-@pytest.mark.matrix
 def test_modes_without_verification_encrypt_with_any_certificate(database, check, mode):
     require(database, "SSL")
     check(database, mode, system="right")
@@ -144,6 +145,7 @@ def test_a_client_certificate_is_presented(database, check):
         check(database, mode, ca, client="right")
 
 
+@pytest.mark.long
 def test_a_large_message_passes_and_a_wrong_password_is_named(database, check):
     check(database, "verify-full", "right", body=b"0123456789" * 500_000)
     database.password = "another"
@@ -157,6 +159,7 @@ def test_the_sha256_login_plugin_works_over_verified_tls(database, check):
     check(database, "verify-full", "right")
 
 
+@pytest.mark.long
 @pytest.mark.only("postgres", "mariadb")
 def test_only_prefer_accepts_a_server_without_tls(groups, kind, check):
     database = groups.beneath.enter_context(Server(kind)).create_database()
