@@ -51,6 +51,7 @@ def test_a_restored_broker_continues_above_the_epochs_in_its_messages(pair, netw
     assert after > before > 65_536
 
 
+@pytest.mark.long
 def test_a_site_without_a_complete_snapshot_refuses_a_backup(new_pair, backup):
     pair = new_pair()
     pair.east.start().fill("/queue/orders", 60, size=100_000)
@@ -61,6 +62,7 @@ def test_a_site_without_a_complete_snapshot_refuses_a_backup(new_pair, backup):
     assert not backup.exists()
 
 
+@pytest.mark.long
 def test_a_backup_during_a_later_snapshot_has_the_last_consistent_state(new_pair, network, backup):
     pair = new_pair('log_retention_bytes = "1MiB"\n').start()
     sent = pair.east.fill("/queue/orders", 5)
@@ -136,6 +138,7 @@ def test_the_backup_of_a_promoted_site_founds_a_cluster(pair, backup, tmp_path):
         assert [queue["depth"] for queue in founder.command_json("queue", "list")] == [20]
 
 
+@pytest.mark.long
 def test_a_salvaged_broker_without_a_site_serves_and_can_become_a_primary(new_pair):
     pair = new_pair()
     east, node = pair.east.paired(False), pair.east.nodes[0]

@@ -53,6 +53,7 @@ def test_status_shows_roles_and_lag_and_waits_for_the_standby_site(pair):
         assert (status["site_role"], status["members"][0]["role"], status["problems"]) == (role, "master", [])
 
 
+@pytest.mark.long
 def test_a_standby_site_does_not_present_itself_as_an_empty_broker(pair):
     assert "no destinations" not in pair.west.run("status")
     for command in ("queue list", "topic list", "durable list", "queue purge a", "transactions", "send /queue/a x"):
@@ -73,6 +74,7 @@ def test_a_switchover_with_a_target_can_be_repeated_at_either_site(pair):
     assert (latest["site"], latest["generation"], latest["is_forced"]) == ("east", generation + 2, False)
 
 
+@pytest.mark.long
 def test_an_interrupted_switchover_says_how_to_finish_it(pair):
     pair.wan.freeze("west")
     advice = refusal(pair.east, "site", "switchover", "--timeout", "1s")
@@ -156,6 +158,7 @@ def test_only_an_admin_changes_a_site_and_each_attempt_is_audited(new_pair, tmp_
     until("the change is audited", lambda: re.search('done user="admin".*action="switch sites"', node.log()))
 
 
+@pytest.mark.long
 def test_commands_explain_a_missing_site_or_copy(new_pair):
     pair = new_pair()
     node = pair.east.paired(False).start().serving()

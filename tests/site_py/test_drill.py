@@ -34,6 +34,7 @@ def test_the_load_logs_in_over_tls_before_the_first_switchover(new_pair, tmp_pat
     assert "east > west" in pair.east.run(*drill, "--login", "drill", "--passcode-file", tmp_path / "password")
 
 
+@pytest.mark.long
 def test_a_message_that_the_drill_did_not_send_fails_it(pair):
     with pair.east.spawn(*DRILL, "--pairs", 1, "--rounds", 1000) as drill:
 
@@ -53,6 +54,7 @@ def test_a_message_that_the_drill_did_not_send_fails_it(pair):
     assert "delivery guarantees were violated: 0 lost, 0 duplicated, 0 reordered" in output
 
 
+@pytest.mark.long
 def test_the_drill_does_not_start_unless_clients_could_follow(pair):
     single = pair.east.command(*DRILL, "--brokers", "tcp://{}:{}".format(*pair.east.master().stomp))
     assert "must be a failover: URI" in single.stderr

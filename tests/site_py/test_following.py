@@ -111,6 +111,7 @@ def test_a_snapshot_continues_through_failovers_at_both_sites(new_pair, nodes, i
     assert pair.west.drain(BACKLOG) == backlog
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("nodes", SIZES)
 def test_a_standby_site_stays_promotable_during_a_new_snapshot(new_pair, nodes):
     pair = new_pair(SHORT_LOG, nodes, round_trip=0.08).start()

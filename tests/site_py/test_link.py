@@ -103,6 +103,7 @@ def test_a_misconfigured_site_gets_a_reason_and_no_data(new_pair, tmp_path, chan
     assert "another-secret" not in pair.east.log() + pair.west.log()
 
 
+@pytest.mark.long
 def test_a_certificate_need_not_name_the_load_balancer(new_pair):
     pair = new_pair()
     doors.issue(pair.folder, "broker", "subjectAltName=DNS:sites.test")
@@ -113,6 +114,7 @@ def test_a_certificate_need_not_name_the_load_balancer(new_pair):
     assert pair.start().west.status()["is_connected"]
 
 
+@pytest.mark.long
 def test_the_admin_port_is_not_taken_for_a_site_port(new_pair):
     pair = new_pair()
     pair.east.configure_site(peers="none").start()

@@ -41,6 +41,7 @@ def test_a_wiped_site_cannot_be_promoted_beside_the_primary(pair):
     assert pair.west.drain(QUEUE) == sent
 
 
+@pytest.mark.long
 def test_swapped_roles_are_named_and_can_be_corrected(new_pair):
     pair = new_pair()
     sent = pair.east.paired(False).start().fill(QUEUE, 3)
@@ -59,6 +60,7 @@ def test_swapped_roles_are_named_and_can_be_corrected(new_pair):
     assert pair.east.drain(QUEUE) == sent
 
 
+@pytest.mark.long
 def test_role_changes_return_when_the_client_ports_are_open(pair):
     for target, field in ((pair.west, "peer_is_serving"), (pair.east, "is_serving")):
         assert json.loads(pair.east.run("site", "switchover", "--json"))[field]
@@ -91,6 +93,7 @@ def test_the_advice_after_a_promotion_fits_the_other_site(pair):
     assert "site export --output FILE" in advice and "is back" not in advice
 
 
+@pytest.mark.long
 def test_promoting_a_waiting_site_points_to_resume(new_pair):
     east = new_pair().east.configure_site(wait_for_peer=True).start()
     east.wait(state="waiting_for_peer")

@@ -31,6 +31,7 @@ def test_health_checks_follow_a_switchover(pair):
     assert metrics(pair.east)['site_role{site="east",role="standby"}'] == 1
 
 
+@pytest.mark.long
 def test_the_lag_grows_without_a_link_and_returns_to_zero(pair):
     pair.wan.cut()
     pair.east.fill("/queue/orders", 20, size=10_000)
@@ -59,6 +60,7 @@ def test_the_manual_the_alerts_and_the_dashboard_match_the_metrics(pair):
         assert "site_lag_seconds" in used and used <= names
 
 
+@pytest.mark.long
 def test_the_console_shows_both_sites_and_follows_their_link(pair):
     node = pair.west.master()
     with launch() as browser:

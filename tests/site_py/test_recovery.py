@@ -55,6 +55,7 @@ def test_a_partitioned_primary_is_superseded_exported_and_made_primary_again(new
     assert east.drain(QUEUE) == copied + newer + stranded
 
 
+@pytest.mark.long
 def test_the_age_of_the_state_is_reported_before_a_promotion_even_after_a_restart(pair):
     before = now_ms()
     sent = pair.east.fill(QUEUE, 10)

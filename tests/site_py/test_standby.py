@@ -43,6 +43,7 @@ def test_a_primary_that_stops_waits_for_its_last_changes_to_be_copied(pair):
     assert "stopping before the standby site has confirmed" in pair.east.log()
 
 
+@pytest.mark.long
 def test_a_standby_site_starts_in_the_background_without_its_primary(new_pair):
     site = new_pair().west
     try:
@@ -53,6 +54,7 @@ def test_a_standby_site_starts_in_the_background_without_its_primary(new_pair):
         site.run("stop")
 
 
+@pytest.mark.long
 def test_an_occupied_site_port_stops_the_start(new_pair):
     node = new_pair().west.master()
     with socket.create_server(node.site_address):
