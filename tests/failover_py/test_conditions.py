@@ -34,7 +34,8 @@ def test_a_master_with_a_slow_disk_hands_over(cluster, milliseconds):
         fleet.await_work()
 
 
-@pytest.mark.parametrize("milliseconds", [1100, pytest.param(5000, marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("milliseconds", [1100, 5000])
 def test_a_cluster_of_slow_disks_serves_and_elects(cluster, milliseconds):
     master = cluster.serving()
     for node in cluster.nodes:
@@ -67,6 +68,7 @@ def test_handovers_avoid_a_wrong_clock_and_a_repeating_job_survives_it(new_clust
         assert [client.take_next().body for _ in range(4)] == [b"tick"] * 4
 
 
+@pytest.mark.long
 def test_an_expired_certificate_is_announced_and_explains_the_missing_master(new_cluster):
     cluster = new_cluster(has_tls=True).start()
     node = cluster.replica()

@@ -92,6 +92,7 @@ def test_a_stop_and_a_switchover_wait_too(new_pair, stack, event):
     assert pair.primary.drain("/queue/jobs") == sent[1:]
 
 
+@pytest.mark.long
 @pytest.mark.timing
 def test_a_master_serves_again_if_its_successor_cannot_be_elected(new_cluster, stack):
     cluster = new_cluster().configure(zk_session_timeout="10s").start()

@@ -2,6 +2,8 @@
 
 import subprocess
 
+import pytest
+
 from cluster_handle import binary
 from support.brokers.nodes import WAIT_SECONDS, until
 from support.clients.bulk import Bulk
@@ -12,6 +14,7 @@ from support.networks.network import Network
 COUNT = 40_000
 
 
+@pytest.mark.long
 def test_a_replay_continues_on_the_next_master(new_cluster):
     cluster = new_cluster(POLICY).start()
     master, replica = cluster.serving(), cluster.replica()

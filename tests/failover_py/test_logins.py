@@ -80,6 +80,7 @@ def test_a_waiting_login_does_not_replace_a_later_connection(new_cluster, stack)
     newer.ping()
 
 
+@pytest.mark.long
 def test_removed_users_do_not_lock_out_their_address_after_a_failover(new_cluster):
     cluster = new_cluster("login_failures_max = 1\n" + users("shop")).start()
     assert admits(cluster.serving(), "shop", PASSWORD)
@@ -133,7 +134,7 @@ def test_an_adoption_closes_nothing_and_a_new_password_gives_java_an_exception(n
         until("the client gets a JMSSecurityException", lambda: fleet.events["refused"])
 
 
-@pytest.mark.parametrize("has_tls", [True, False])
+@pytest.mark.parametrize("has_tls", [True, pytest.param(False, marks=pytest.mark.long)])
 def test_a_node_copies_missing_issuer_keys_or_reports_them(new_cluster, has_tls):
     with Issuer() as issuer:
         cluster = new_cluster(issuer.table(), has_tls=has_tls).start()

@@ -5,7 +5,7 @@ import pytest
 from support.failover.fleet import Fleet, documented_urls
 
 
-@pytest.mark.parametrize("is_remembered", [True, False])
+@pytest.mark.parametrize("is_remembered", [True, pytest.param(False, marks=pytest.mark.long)])
 def test_client_finds_a_master_that_was_down_when_it_connected(new_cluster, is_remembered):
     cluster = new_cluster().start()
     absent = cluster.replica()

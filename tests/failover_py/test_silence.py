@@ -59,6 +59,7 @@ def test_every_protocol_leaves_a_silent_master(new_cluster, printed):
         assert not fleet.events["error"]
 
 
+@pytest.mark.long
 def test_the_commands_leave_a_silent_master(new_cluster, stack, tmp_path):
     cluster = new_cluster().configure(lease=None, suspicion=None).start()
     url = f"failover:({','.join(f'tcp://127.0.0.1:{node.stomp[1]}' for node in cluster.nodes)})"
@@ -76,6 +77,7 @@ def test_the_commands_leave_a_silent_master(new_cluster, stack, tmp_path):
         pass_on("after")
 
 
+@pytest.mark.long
 def test_a_silent_site_delays_neither_a_local_failover_nor_a_promotion(new_pair):
     pair = new_pair(nodes=(3, 1)).start()
     (both,) = documented_urls("docs/standby-site.md", "tcp", pair.east.nodes + pair.west.nodes)

@@ -12,6 +12,7 @@ from support.clients.logins import add_user
 from support.clients.stomp import Client
 from support.failover.faults import restart_with_clock
 from support.failover.observe import await_problem, problems
+from support.matrix import long_except
 from support.volume import Volume
 
 QUEUE = "/queue/orders"
@@ -38,6 +39,7 @@ def test_a_returning_primary_runs_no_jobs_that_the_other_site_has_run(new_pair, 
     assert pair.east.master().listeners_logged() == listeners
 
 
+@pytest.mark.long
 def test_an_unanswered_primary_serves_and_says_so_but_a_failover_does_not_wait(new_pair):
     pair = new_pair(nodes=(3, 1)).start()
     pair.wan.cut()
@@ -60,7 +62,7 @@ def test_a_wiped_primary_stays_closed_until_an_operator_decides(new_pair):
     pair.east.serving()
 
 
-@pytest.mark.parametrize("difference", ["users", "connector mqtt", "clock", "client port"])
+@pytest.mark.parametrize("difference", long_except(["users", "connector mqtt", "clock", "client port"], "users"))
 def test_a_switchover_refuses_a_site_that_differs(new_pair, stack, tmp_path, difference):
     pair = new_pair()
     if difference == "users":
@@ -84,7 +86,7 @@ def test_a_switchover_refuses_a_site_that_differs(new_pair, stack, tmp_path, dif
         assert pair.west.is_serving()
 
 
-@pytest.mark.parametrize("asked", ["east", "west"])
+@pytest.mark.parametrize("asked", ["east", pytest.param("west", marks=pytest.mark.long)])
 def test_a_switchover_succeeds_right_after_the_difference_is_corrected(new_pair, tmp_path, asked):
     pair = new_pair(round_trip=0.4)
     for site in pair.sites:
@@ -138,6 +140,7 @@ def test_either_site_can_continue_after_a_restore(new_pair, tmp_path, survivor):
         assert pair.east.drain(QUEUE) == old + new
 
 
+@pytest.mark.long
 def test_a_full_standby_site_follows_again_when_the_backlog_is_gone(new_pair, stack, tmp_path):
     volume = stack.enter_context(closing(Volume(tmp_path / "volume", 128)))
     pair = new_pair(proxied=False)
