@@ -2,6 +2,7 @@
 //!
 //! The binary is `REPLICAMQ_BIN`, or what cargo built beside these tests.
 
+mod bulk;
 mod commands;
 mod damage;
 mod discards;

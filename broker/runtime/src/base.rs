@@ -16,5 +16,6 @@ pub(crate) mod private_file;
 pub(crate) mod rates;
 pub(crate) mod repeats;
 pub(crate) mod supervise;
+pub(crate) mod time_slice;
 #[cfg(feature = "rocksdb")]
 pub(crate) mod zookeeper;

@@ -48,6 +48,7 @@ use tokio::time::timeout;
 use crate::base::addresses::Addresses;
 use crate::base::deadline::Deadline;
 use crate::base::inbox::{InboxSender, Retired};
+use crate::base::time_slice::TimeSlice;
 use crate::local::{Effects, LocalConnection, next_id};
 use ahead::Ahead;
 use carrier::Carrier;
@@ -66,6 +67,9 @@ use start::{Established, Wire};
 
 /// Room made before each read.
 const READ_BYTES: usize = 16 << 10;
+
+/// A read of this size suggests that more input is waiting.
+const BULK_BYTES: usize = READ_BYTES / 2;
 
 /// Once so much is waiting to be written, it is written before more is encoded.
 const WRITE_BYTES: usize = 64 << 10;
@@ -176,6 +180,7 @@ struct Conversation<'a> {
     wire: Option<BytesMut>,
     keep_alive: KeepAlive,
     timer: Deadline,
+    slice: TimeSlice,
     refusals: RefusalLog,
     /// What the session made of the last input.
     flow: Flow,
@@ -490,7 +495,14 @@ impl Conversation<'_> {
         let commands = std::mem::take(&mut self.out.commands);
         let bytes = bytes.max(whole::body_bytes(&commands));
         let accepted = self.local.submit(commands, bytes);
-        Ok(self.keeping_alive(accepted).await??)
+        self.keeping_alive(accepted).await??;
+        if bytes >= BULK_BYTES {
+            self.slice.note_input(clock::monotonic_ms());
+            if self.slice.is_used_up() {
+                self.slice.yield_now().await;
+            }
+        }
+        Ok(())
     }
 
     /// A master that stood still must not say what it had on its way: another may lead by now, and others may

@@ -10,6 +10,7 @@ use replicamq_protocols::websocket::WebSocket;
 
 use super::{Ahead, Carrier, Conversation, Identity, KeepAlive, RefusalLog, Room, Settings};
 use crate::base::deadline::Deadline;
+use crate::base::time_slice::TimeSlice;
 use crate::local::{Effects, LocalConnection};
 
 /// Called when a dialed bridge has been established.
@@ -57,6 +58,7 @@ impl<'a> Conversation<'a> {
             wire: None,
             keep_alive: KeepAlive::default(),
             timer: Deadline::default(),
+            slice: TimeSlice::default(),
             refusals: RefusalLog::new(local.id(), wire.address),
             flow: Flow::Read,
             is_bridge: false,

@@ -35,6 +35,7 @@ use crate::base::addresses::Addresses;
 use crate::base::deadline::Deadline;
 use crate::base::gated::gated;
 use crate::base::repeats::Repeats;
+use crate::base::time_slice::TimeSlice;
 use crate::progress::Progress;
 use crate::run::attempts::Attempts;
 use crate::run::board::Board;
@@ -107,6 +108,7 @@ pub(crate) struct Engine {
     pub(super) lease: watch::Sender<u64>,
     pub(crate) decisions: Decisions,
     pub(super) ticker: Ticker,
+    pub(super) slice: TimeSlice,
     pub(super) seal_timer: Deadline,
     /// At most one: the fetch of a checkpoint, or the pause before the next attempt.
     pub(crate) fetching: JoinSet<Fetched>,
@@ -152,7 +154,11 @@ impl Runner {
                 if is_stopping && !engine.node.awaits_consumers() {
                     return Poll::Ready(Wakeup::Stop);
                 }
-                engine.poll_all(asked, context)
+                let polled = engine.poll_all(asked, context);
+                if polled.is_pending() {
+                    engine.slice.reset();
+                }
+                polled
             });
             let wakeup = wakeup.await;
             let engine = self.engine();
@@ -173,6 +179,9 @@ impl Runner {
             }
             engine.seal()?;
             engine.carry_out().await?;
+            if engine.slice.is_used_up() {
+                engine.slice.yield_now().await;
+            }
         }
     }
 }
@@ -273,7 +282,7 @@ impl Engine {
         self.check_disk();
         self.drain_site();
         for _ in 0..TURN_EVENTS_MAX {
-            if !self.clients.has_input() {
+            if !self.clients.has_input() || self.slice.is_used_up() {
                 break;
             }
             let now = now();

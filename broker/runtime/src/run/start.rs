@@ -45,6 +45,7 @@ use crate::base::identity::{identity, time_zone};
 use crate::base::memory::Shares;
 use crate::base::places::Places;
 use crate::base::repeats::Repeats;
+use crate::base::time_slice::TimeSlice;
 use crate::listener::{InProcess, Reserved};
 use crate::network::Connectors;
 use crate::run::engine::handover::Handover;
@@ -260,6 +261,7 @@ impl Process {
             lease: self.lease.clone(),
             decisions: Decisions::default(),
             ticker: Ticker::new(&self.config.intervals).context("create a timer")?,
+            slice: TimeSlice::default(),
             seal_timer: Deadline::default(),
             fetching: JoinSet::new(),
             clearing: JoinSet::new(),

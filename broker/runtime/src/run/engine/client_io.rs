@@ -12,6 +12,7 @@ use replicamq_transport::clock;
 
 impl Engine {
     pub(super) fn on_input(&mut self, input: Input, now: Now) {
+        self.slice.note_input(now.monotonic_ms);
         match input {
             Input::Opened { connection, outbox } => self.clients.register(connection, outbox),
             Input::Closed { connection } => {
