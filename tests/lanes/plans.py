@@ -71,7 +71,8 @@ def ci_plan(also: list[str], variables: str = "FIRST_TIER=omit") -> list[Suite]:
             target("test-jms-cluster", Lane.TIMING, variables),
             *(Suite(f"{name}-timing", f"{MAKE} {name} {timing}", Lane.TIMING) for name in SPLIT),
             rust("cluster", Lane.TIMING),
-            rust("nemesis", Lane.TIMING),
+            # One network fault, which no other suite injects. The long tier runs every kind.
+            rust("nemesis", Lane.TIMING, "FAULT=cut-master-from-all"),
             *(target(name, variables=not_timing) for name in SPLIT),
             *(target(name, variables=variables) for name in whole),
             rust("features", Lane.SHARED),
