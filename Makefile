@@ -18,11 +18,13 @@ RELEASE_BIN := $(CARGO_TARGET_DIR)/release/replicamq
 BIN = $(firstword $(wildcard $(RELEASE_BIN) $(DEV_BIN) $(DEMO_BIN)) $(RELEASE_BIN))
 export REPLICAMQ_BIN ?= $(BIN)
 DIST_BIN := $(CARGO_TARGET_DIR)/dist/replicamq
-export PYTHONDONTWRITEBYTECODE := 1
+# Python keeps its bytecode outside the checkout.
+export PYTHONPYCACHEPREFIX := $(CACHE)/pycache
 # Property tests draw the same cases in every run. `make test-long` passes a new seed.
 export PROPTEST_RNG_SEED ?= 1
 export PATH := $(CACHE)/tools/bin:$(PATH)
 CARGO := deploy/with-rocksdb cargo
+UNOPTIMIZED_TESTS := RUSTC_WRAPPER=$${RUSTC_WRAPPER-$(CURDIR)/tests/harness/rustc-wrapper}
 PYTHON := $(CACHE)/venv/bin/python
 # The system's Python may be too old.
 LOCAL_CLUSTER = $(wildcard $(PYTHON)) deploy/local-cluster

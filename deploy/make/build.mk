@@ -6,7 +6,7 @@ build build-dev build-demo dist pgo reference: claim-build-directory
 pgo: DEPS = pgo
 
 .PHONY: deps
-deps: ## install missing packages (DEPS=build, demo, shared, postgres, mariadb, mysql, kubernetes, lint, tests, figures, instructions, pgo, release, python or all)
+deps: ## install missing packages (DEPS=build, demo, shared, postgres, mariadb, mysql, kubernetes, lint, first-tier, tests, figures, instructions, pgo, release, python or all)
 	@echo "Checking dependencies"
 	deploy/deps $(DEPS)
 
@@ -21,7 +21,7 @@ build: ## build the optimized binary
 
 # `--examples` enables the features that the tests need, so that they reuse the compiled dependencies.
 .PHONY: build-dev
-build-dev: ## build the lightly optimized binary for the tests
+build-dev: ## build the partly optimized binary for the tests
 	@$(CARGO) build --locked --workspace --bins --examples
 	echo "Built $(DEV_BIN)"
 

@@ -7,7 +7,7 @@ check: DEPS = lint
 
 .PHONY: check
 check: deps lint ## lint and the fast tests
-	RUSTC_WRAPPER=$${RUSTC_WRAPPER-$(CURDIR)/tests/harness/rustc-wrapper} $(CARGO) test --locked --workspace --lib --bins --test tidy
+	$(UNOPTIMIZED_TESTS) $(CARGO) test --locked --workspace --lib --bins --test tidy
 
 # These are the variables that `cargo clippy` sets. With them, rustdoc also reuses clippy's check of the workspace's crates.
 .PHONY: test-rust-api

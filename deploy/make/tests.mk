@@ -1,7 +1,7 @@
 ##@ Test suites
 
 # Every target of this file that compiles the workspace is listed here, or depends on one that does.
-build-tests test-doc: claim-build-directory
+build-tests test-crate test-doc: claim-build-directory
 
 BROKER_SUITES := test-compiled test-first-tier test-jms test-jms-cluster test-jms-long test-jms-sql test-memory test-kubernetes test-upgrade
 BROKER_SUITES += test-scripts test-manual test-deploy-long test-stores-py test-stores-long test-tokens-long test-soak-long
@@ -14,9 +14,6 @@ test-first-tier: export REPLICAMQ_IO_THREADS ?= $(if $(filter jms protocols_py,$
 test-install: REPLICAMQ_BIN = $(DIST_BIN)
 test-kubernetes test-jms: DEPS = tests
 
-# Python keeps its bytecode outside the checkout, so that each process does not compile its modules again.
-unexport PYTHONDONTWRITEBYTECODE
-export PYTHONPYCACHEPREFIX := $(CACHE)/pycache
 # FIRST_TIER=only or omit divides a suite by tests/first-tier.txt.
 FIRST_TIER_FLAG = $(if $(FIRST_TIER),--first-tier=$(FIRST_TIER))
 PYTEST += $(FIRST_TIER_FLAG)
@@ -93,8 +90,12 @@ TEST_LISTS := $(CARGO_TARGET_DIR)/test-lists
 build-tests: $(NEXTEST) ## compile the Rust tests
 	@mkdir -p $(TEST_LISTS)
 	cargo metadata --locked --format-version 1 >$(TEST_LISTS)/cargo.json
-	export RUSTC_WRAPPER=$${RUSTC_WRAPPER-$(CURDIR)/tests/harness/rustc-wrapper}
-	deploy/with-rocksdb $(NEXTEST) nextest list --locked --workspace --list-type binaries-only --message-format json >$(TEST_LISTS)/binaries.json
+	$(UNOPTIMIZED_TESTS) deploy/with-rocksdb $(NEXTEST) nextest list --locked --workspace --list-type binaries-only --message-format json >$(TEST_LISTS)/binaries.json
+
+.PHONY: test-crate
+test-crate: ## compile and run the unit tests of one crate (CRATE=core; ONLY=name: matching tests)
+	@$(if $(CRATE),,$(error name a folder of broker/ or replication/, as in CRATE=core))
+	$(UNOPTIMIZED_TESTS) $(CARGO) test --locked --manifest-path $(or $(wildcard */$(CRATE)/Cargo.toml),$(CRATE)/Cargo.toml) --tests $(ONLY)
 
 .PHONY: test-rust
 test-rust: test-compiled test-doc ## unit tests, the simulator and cluster tests with real processes

@@ -8,7 +8,7 @@ import pytest
 
 
 class Service(Enum):
-    """What `make test` cannot install. Only these reasons excuse a skipped test under REPLICAMQ_TEST_ALL."""
+    """What `deploy/deps` cannot install. Only these reasons excuse a skipped test under REPLICAMQ_TEST_ALL."""
 
     DOCKER = "no Docker engine answers"
     MAVEN_CENTRAL = "Maven Central cannot be reached"
