@@ -232,6 +232,7 @@ def test_an_unknown_transaction_is_refused(api):
     assert api("POST", "/transactions/{xid}/{decision}", "XID:[7,globalId=0a,branchId=]", "commit", status=409)["error"]
 
 
+@pytest.mark.long
 def test_curl_works_through_a_replica_and_across_a_transfer(cluster, name):
     replica = cluster.replica_node()
     command = ["curl", "-sf", "-u", ":".join(replica.login), f"{replica.url}/api/v1/queues/{name}/messages"]

@@ -157,6 +157,7 @@ def test_a_large_body_is_cut_or_left_out(node, connect, name):
         ]
 
 
+@pytest.mark.long
 def test_the_bodies_of_the_java_client_are_decoded(node, name):
     program, url = Path(__file__).with_name("SendBodies.java"), "tcp://{}:{}".format(*node.address("openwire"))
     subprocess.run([*java_command(program, CLASS_PATH), url, name], check=True, timeout=2 * WAIT_SECONDS)

@@ -229,6 +229,7 @@ def test_a_queue_is_created_diagnosed_paused_purged_and_deleted(console, client,
     expect(console.row(name)).to_have_count(0)
 
 
+@pytest.mark.long
 def test_messages_are_browsed_moved_copied_and_deleted(console, client, name):
     fill(client, name, 110)
     console.open("messages", name=name)

@@ -179,6 +179,7 @@ def test_a_quota_is_added_changed_and_deleted(api, console):
     assert poll() == 204
 
 
+@pytest.mark.long
 def test_a_concurrent_change_is_shown_before_it_is_overwritten(api, console):
     console.follow("Edit", console.row("olga"))
     api("PUT", ENTRY, "user", "olga", body={"settings": {"name": "olga", "groups": ["theirs"]}})

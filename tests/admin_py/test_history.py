@@ -161,6 +161,7 @@ def test_a_replay_stops_at_a_full_queue_and_continues_later(start_broker):
     assert replay(node, "q") == 4
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("limits", [POLICY + 'history_bytes_max = "4MiB"', 'store_bytes_max = "4MiB"\n' + POLICY])
 def test_the_oldest_entries_yield_to_new_messages(start_broker, limits):
     node = start_broker(limits)

@@ -132,6 +132,7 @@ def secured(tmp_path_factory, authority):
         yield cluster
 
 
+@pytest.mark.long
 def test_a_cluster_adopts_tls_and_a_new_token_in_rolling_restarts(tmp_path, authority):
     old, new = tmp_path / "token", tmp_path / "next-token"
     new.write_text("the-next-token\n")
@@ -305,6 +306,7 @@ def zookeeper(tmp_path_factory, authority):
             server.kill()
 
 
+@pytest.mark.long
 def test_network_discovery_uses_the_zookeeper_settings_of_the_node(tmp_path, zookeeper, authority):
     keys = {"zk_address": f"localhost:{zookeeper[1]}", "zk_tls_ca": authority.ca, "zk_path": "/discovering"}
     keys |= authority.keys("zk_tls", "discovering") | {"zk_sasl_user": "mq", "zk_sasl_password": "sasl-secret"}

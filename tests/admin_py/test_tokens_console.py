@@ -153,6 +153,7 @@ def test_groups_may_come_from_user_info(page):
     expect(page.locator(".user")).to_have_text("corp:cy operator role")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("has_console_url", [False, pytest.param(True, marks=pytest.mark.long)])
 def test_the_console_works_below_a_path_prefix(start_broker, browser, provider, tmp_path, has_console_url):
     (port,) = free_ports(1)

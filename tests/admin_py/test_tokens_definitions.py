@@ -41,6 +41,7 @@ def test_tokens_work_only_while_the_definitions_allow_them(start_broker, issuer)
     assert INVALID in log_in(node, "ann", issuer.token())
 
 
+@pytest.mark.long
 def test_token_admins_work_through_a_replica_and_after_a_failover_without_the_provider(tmp_path, issuer):
     first = first_definitions(tmp_path, ROLES + users("ann", group="shop"))
     with Cluster(tmp_path, first + issuer.table(user_prefix="")) as cluster:

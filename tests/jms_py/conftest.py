@@ -6,7 +6,7 @@ from support.java.maven import CLIENTS
 
 
 def pytest_addoption(parser):
-    parser.addoption("--kills", type=int, help="master kills of the competing-consumers drill (5, or 200 with --long)")
+    parser.addoption("--kills", type=int, help="master kills of the competing-consumers drill (default 200)")
 
 
 @pytest.fixture(scope="session", params=CLIENTS, ids=str)

@@ -72,6 +72,7 @@ def observe(port):
     return done.stdout
 
 
+@pytest.mark.long
 def test_the_java_client_sees_the_same_as_with_activemq(tmp_path):
     port, console = free_ports(2)
     xml = (FIXTURES / "activemq.xml").read_text().format(folder=tmp_path, openwire=port)

@@ -25,6 +25,7 @@ def run(*command, **variables):
     return done.stdout
 
 
+@pytest.mark.long
 def test_the_demo_kills_both_masters_finds_every_message_and_cleans_up(tmp_path):
     printed = run(sys.executable, DEPLOY / "demo-network", "--count", str(COUNT), tmp_path / "groups")
     assert printed.count("SIGKILL") == 2

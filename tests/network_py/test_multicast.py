@@ -3,6 +3,8 @@
 from itertools import permutations
 
 import scenarios
+import pytest
+
 from support.clients.jms import Jms, java_shell
 from support.networks.network import settle
 from support.networks.traffic import numbered, quiet, remaining
@@ -30,6 +32,7 @@ def test_brokers_that_discover_each_other_form_a_mesh(multicast_network, queue, 
     assert sorted(peer["name"] for peer in a.api("network")["peers"]) == ["b", "c"]
 
 
+@pytest.mark.long
 def test_activemq_and_a_java_client_find_the_master_also_after_a_failover(multicast_network, queue):
     group = multicast_network.group("group", ANNOUNCING).dial("multicast://default?group=apache")
     # ActiveMQ announces itself in another group, so that the Java client cannot choose it.

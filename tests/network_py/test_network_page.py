@@ -44,6 +44,7 @@ def labels(console):
     return console.page.locator("#topology .broker .label")
 
 
+@pytest.mark.long
 def test_the_diagram_has_peers_rates_a_failing_address_and_a_distant_broker(network, log_in, queue):
     a, b, c, far = network.brokers(["a", "b", "c", "far"])
     [port] = free_ports(1)

@@ -93,6 +93,7 @@ def test_retained_messages_are_paged_and_counted_and_a_monitor_sees_no_bodies(gu
     assert f"replicamq_retained_messages {count}\n" in guarded.get("/metrics", login=MONITOR).text
 
 
+@pytest.mark.long
 def test_the_console_shows_and_deletes_sessions_and_retained_messages(broker, name):
     leave_session(broker, f"{name}{MARKUP[:-1]}", name)
     with chromium.launch() as browser:

@@ -85,6 +85,7 @@ def openwire_nodes(shell, address):
         return {(host.decode(), int(port)) for host, port in re.findall(rb"tcp://([\d.]+):(\d+)", received.result())}
 
 
+@pytest.mark.long
 def test_only_direct_clients_are_sent_the_nodes(cluster, proxy, shell):
     master = NODES[list(cluster.members).index(cluster.master()["master"])]
     direct = {(host, PORTS["amqp"]) for host in NODES}

@@ -94,6 +94,7 @@ def test_a_default_client_gets_exceptions_that_it_accepts(java, urls, name):
     assert java.run("xa", urls["http"], name) == XAER_RMFAIL
 
 
+@pytest.mark.long
 def test_a_client_can_ask_for_the_exact_exceptions(http_client, urls, name):
     url = f"{urls['http']}/{http_client.jms}"
     with http_client.start(f"{TRUSTED},{http_client.jms}.jms,javax.transaction.xa") as trusting:

@@ -216,6 +216,7 @@ def test_activemq_gets_jms_messages_over_a_bridge(start_broker, connect, tmp_pat
         apache.stop()
 
 
+@pytest.mark.long
 def test_the_sql_store_shows_and_keeps_each_format(tmp_path):
     if not is_installed("postgres"):
         not_tested("postgres is missing: run make deps")

@@ -87,6 +87,7 @@ def test_no_stomp_acknowledgement_consumes_them(limited, jms, name, version, ack
     assert_dead_lettered(limited, jms, name)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("mode", [AtLeastOnce, AtMostOnce])
 @pytest.mark.parametrize("drains", [False, True])
 def test_they_use_no_amqp_credit(limited, jms, name, mode, drains):

@@ -208,6 +208,7 @@ def with_attributes(count):
     return "<a" + "".join(f" b{index}=''" for index in range(count)) + "/>"
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("before", "excess", "status", "reason"),
     [

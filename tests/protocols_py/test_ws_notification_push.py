@@ -92,6 +92,7 @@ def test_a_push_is_repeated_until_it_succeeds_and_follows_no_redirect(broker, re
     assert [(push.path, push.text) for push in pushes] == [("/hooks", "one")] * 3 + [("/hooks", "two")]
 
 
+@pytest.mark.long
 def test_a_receiver_that_does_not_read_holds_back_no_other(broker, receiver):
     """Each message needs the whole outbound share of the memory budget."""
     is_stalled, may_read = threading.Event(), threading.Event()

@@ -4,12 +4,15 @@ import re
 import subprocess
 import sys
 
+import pytest
+
 from cluster_handle import binary, clean_environment
 from support import ROOT
 
 COUNT = 1000
 
 
+@pytest.mark.long
 def test_the_demo_switches_over_loses_a_site_finds_every_message_and_cleans_up(tmp_path):
     command = [sys.executable, ROOT / "deploy/demo-standby", "--count", str(COUNT), tmp_path / "sites"]
     environment = clean_environment() | {"REPLICAMQ_BIN": str(binary())}

@@ -59,6 +59,7 @@ def lose_the_primary(pair):
     pair.promote()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("nodes", SIZES)
 def test_a_standby_site_attaches_to_a_busy_primary_with_a_backlog(new_pair, nodes):
     pair = new_pair(SHORT_LOG, nodes, round_trip=0.08)
