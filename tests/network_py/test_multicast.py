@@ -2,9 +2,9 @@
 
 from itertools import permutations
 
-import scenarios
 import pytest
 
+import scenarios
 from support.clients.jms import Jms, java_shell
 from support.networks.network import settle
 from support.networks.traffic import numbered, quiet, remaining
