@@ -40,6 +40,9 @@ const HASHING_CALL_TIMEOUT: Duration = Duration::from_mins(10);
 /// The largest answer: tens of thousands of destinations.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
 
+/// A connection to a node, and the request to send on it.
+type Call<T> = (AdminClient<Channel>, Request<T>);
+
 /// Why an administrative request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum AdminError {
@@ -401,7 +404,7 @@ impl AdminHandle {
         &self,
         address: &str,
         request: T,
-    ) -> Result<(AdminClient<Channel>, Request<T>), AdminError> {
+    ) -> Result<Call<T>, AdminError> {
         self.to_node(address, request, MASTER_TIMEOUT).await
     }
 
@@ -409,7 +412,7 @@ impl AdminHandle {
         &self,
         address: &str,
         request: T,
-    ) -> Result<(AdminClient<Channel>, Request<T>), AdminError> {
+    ) -> Result<Call<T>, AdminError> {
         let timeout = SLOW_CALL_TIMEOUT + super::budget::transfer_time();
         self.to_node(address, request, timeout).await
     }
@@ -420,7 +423,7 @@ impl AdminHandle {
         call: &str,
         address: &str,
         request: T,
-    ) -> Result<(AdminClient<Channel>, Request<T>), AdminError> {
+    ) -> Result<Call<T>, AdminError> {
         if HASHING_CALLS.contains(&call) || call == "hand_over" {
             return self.to_node(address, request, HASHING_CALL_TIMEOUT).await;
         }
@@ -432,7 +435,7 @@ impl AdminHandle {
         address: &str,
         request: T,
         timeout: Duration,
-    ) -> Result<(AdminClient<Channel>, Request<T>), AdminError> {
+    ) -> Result<Call<T>, AdminError> {
         let (client, empty) = self.connect_to_node(address, timeout).await?;
         Ok((client, empty.map(|()| request)))
     }
@@ -442,7 +445,7 @@ impl AdminHandle {
         &'a self,
         address: &'a str,
         timeout: Duration,
-    ) -> BoxFuture<'a, Result<(AdminClient<Channel>, Request<()>), AdminError>> {
+    ) -> BoxFuture<'a, Result<Call<()>, AdminError>> {
         Box::pin(async move {
             let channel = self
                 .shared

@@ -70,6 +70,9 @@ impl Access {
     }
 }
 
+/// A connection to a node, and the request to send on it.
+type Call<T> = (AdminClient<Channel>, Request<T>);
+
 /// Why there is no answer.
 #[derive(Debug, Error)]
 pub enum AskError {
@@ -209,10 +212,7 @@ pub(crate) async fn reload(
     }
 }
 
-async fn connect<T>(
-    access: &Access,
-    request: T,
-) -> Result<(AdminClient<Channel>, Request<T>), AskError> {
+async fn connect<T>(access: &Access, request: T) -> Result<Call<T>, AskError> {
     connect_within(access, request, TIMEOUT).await
 }
 
@@ -220,7 +220,7 @@ async fn connect_within<T>(
     access: &Access,
     request: T,
     timeout: Duration,
-) -> Result<(AdminClient<Channel>, Request<T>), AskError> {
+) -> Result<Call<T>, AskError> {
     let (client, empty) = connect_and_log_in(access, timeout).await?;
     Ok((client, empty.map(|()| request)))
 }
@@ -229,7 +229,7 @@ async fn connect_within<T>(
 fn connect_and_log_in(
     access: &Access,
     timeout: Duration,
-) -> BoxFuture<'_, Result<(AdminClient<Channel>, Request<()>), AskError>> {
+) -> BoxFuture<'_, Result<Call<()>, AskError>> {
     Box::pin(async move {
         let address = access.address.authority();
         let endpoint = endpoint(access)?.connect_timeout(TIMEOUT).timeout(timeout);
