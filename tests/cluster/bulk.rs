@@ -13,14 +13,16 @@ fn send_in_one_transaction(client: &mut Client) {
     for number in 0..MESSAGES {
         client.write("SEND", &headers, &number.to_string());
     }
-    client.ask("COMMIT", &[TRANSACTION], "").unwrap();
+    client
+        .ask("COMMIT", &[TRANSACTION], "")
+        .expect("it commits");
 }
 
 fn assert_lease_is_kept(io_threads: usize) {
     let cluster = Cluster::start_with(&format!("io_threads = {io_threads}"));
     let (master, epoch) = (&cluster.nodes[cluster.master()], cluster.epoch());
     let logged = master.log().len();
-    let mut client = Client::connect(master.stomp).unwrap();
+    let mut client = Client::connect(master.stomp).expect("the master accepts clients");
     send_in_one_transaction(&mut client);
     let log = master.log();
     assert!(!log[logged..].contains("quorum lost"), "{log}");
