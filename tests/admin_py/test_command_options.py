@@ -55,6 +55,7 @@ def on_terminal(node, arguments, typed, process_group=0):
     return done.returncode, shown.decode()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("setup", "deletion", "result"),
     [

@@ -96,6 +96,7 @@ def one_at_a_time(client, queue, **headers):
     client.subscribe(queue, ack="client-individual", **{"activemq.prefetchSize": "1"}, **headers)
 
 
+@pytest.mark.long
 def test_queues_are_searched_and_sorted(node, connect, name):
     client = connect()
     for suffix, depth in [("a", 1), ("b", 3), ("c", 2)]:
@@ -358,6 +359,7 @@ def test_text_from_clients_cannot_control_the_terminal(node, connect, name):
         assert "\\u202e" in text(node, *command), command
 
 
+@pytest.mark.long
 def test_a_replica_closes_a_connection_of_the_master(cluster, connect, name):
     replica = cluster.replica_node()
     client = connect(cluster.master_node(), client_id=name)
@@ -375,6 +377,7 @@ def test_a_replica_closes_a_connection_of_the_master(cluster, connect, name):
     assert "does not exist" in refusal(replica, "connection", "close", connection["id"])
 
 
+@pytest.mark.long
 def test_a_new_master_knows_created_queues_and_the_age_of_old_messages(cluster, name):
     replica = cluster.replica_node()
     text(replica, "queue", "create", f"{name}.empty")

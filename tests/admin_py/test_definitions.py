@@ -56,6 +56,7 @@ def node(shared):
     return shared
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
 def test_the_manuals_example_works_as_windows_saves_it(node, tmp_path, encoding):
     example = re.search(r"```toml\n(.*?)```", PAGE.read_text(), re.DOTALL)[1]

@@ -97,6 +97,7 @@ def test_user_list_reads_every_page(broker):
     assert {user["name"] for user in json.loads(listed.stdout)} == names | {"shop"}
 
 
+@pytest.mark.long
 def test_definitions_move_from_a_backup_to_another_store(broker, tmp_path):
     file = tmp_path / "definitions.toml"
     export = ("definitions", "export", "--with-hashes", "--output", file, "--from-backup")

@@ -72,6 +72,7 @@ def describe(api, kind, name):
     return detail["status"], limits, {one["key"]: (one["value"], one["origin"]) for one in detail["policy"]}
 
 
+@pytest.mark.long
 def test_a_queue_shows_the_size_at_which_it_refuses_sends(api):
     api("PUT", "/queues/{name}", "open.full")
     assert api("GET", "/queues", query="search=open.full")["destinations"][0]["bytes_max"] == 3 * MIB

@@ -143,6 +143,7 @@ def test_a_frozen_master_delays_no_check_and_charts_continue(cluster, roles, nam
     assert all(min(one["enqueue_rate"], one["dequeue_rate"]) >= 0 for one in after + samples(node))
 
 
+@pytest.mark.long
 def test_every_node_knows_the_cause_of_a_transfer(cluster, roles):
     master = cluster.nodes[roles[0]]
     epoch = status(master)["epoch"]
@@ -156,6 +157,7 @@ def test_every_node_knows_the_cause_of_a_transfer(cluster, roles):
     assert cause in master.command("status").stdout
 
 
+@pytest.mark.long
 def test_a_replica_reports_the_masters_dead_letters(cluster, roles):
     client = Client(cluster.nodes[roles[0]].address("stomp"))
     client.send("/queue/ActiveMQ.DLQ", "x")

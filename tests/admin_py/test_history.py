@@ -47,6 +47,7 @@ def run(node, *arguments):
     return done.stdout
 
 
+@pytest.mark.long
 def test_the_timeline_follows_a_message_through_a_dead_letter_queue(node, shop, name):
     def states():
         return sorted(it["outcome"] or it["state"] for it in find(node, name))
@@ -94,6 +95,7 @@ def test_the_printed_command_undoes_a_deletion_once(node, shop, name, verb):
     assert any(all(word in line for word in audited) for line in node.log().splitlines())
 
 
+@pytest.mark.long
 def test_filters_choose_the_entries(node, shop, name):
     for number in range(6):
         shop.send(f"/queue/{name}", "x", color="red" if number % 2 else "blue", expires=str(int(number < 2)))

@@ -31,6 +31,7 @@ def start_post(node, path, length, more=""):
     return connection
 
 
+@pytest.mark.long
 def test_stalled_clients_give_way_and_small_requests_do_not_wait(tight, name):
     held, other, small = (f"queue://{name}.{part}" for part in ("held", "other", "small"))
     for queue in (held, other):

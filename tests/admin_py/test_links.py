@@ -355,6 +355,7 @@ def test_a_node_and_the_cluster_commands_use_tls_and_sasl_with_zookeeper(tmp_pat
         assert (answer.returncode, problem in answer.stderr) == (1, True), answer.stderr
 
 
+@pytest.mark.long
 def test_incomplete_settings_are_explained(tmp_path, authority):
     def check(keys):
         (tmp_path / "node.toml").write_text(toml({"zk_address": "127.0.0.1:2181", "hostname": "127.0.0.1"} | keys))

@@ -99,6 +99,7 @@ def test_the_largest_backlogs_and_the_last_backup_have_series(start_broker, tmp_
     )
 
 
+@pytest.mark.long
 def test_the_expiry_of_a_certificate_follows_its_renewal(start_broker, tmp_path):
     authority = Authority(tmp_path / "tls")
     certificate, key = authority.request("broker", "-days", "3")

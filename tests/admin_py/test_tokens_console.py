@@ -122,6 +122,7 @@ def test_a_pasted_token_opens_a_session_that_ends_with_its_issuer(start_broker):
     assert node.get("/admin/queues", **session).status == 401
 
 
+@pytest.mark.long
 def test_a_short_session_ends_and_another_account_can_be_chosen(page, node, provider):
     usual = node.configuration.read_text()
     callback = f"{node.url}/admin/sso/corp/callback"
@@ -148,6 +149,7 @@ def test_a_short_session_ends_and_another_account_can_be_chosen(page, node, prov
         node.reload()
 
 
+@pytest.mark.long
 def test_groups_may_come_from_user_info(page):
     authorize(page, "cy")
     expect(page.locator(".user")).to_have_text("corp:cy operator role")

@@ -97,6 +97,7 @@ def test_a_refusal_names_user_roles_if_that_withholds_the_role(start_broker, iss
     assert "admin_groups" in node.get(QUEUES, **bearer(issuer.token())).text
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("way", ["flags", "named context", "default context"])
 def test_commands_take_a_token_file_and_a_context(private_network, start_broker, issuer, tmp_path, monkeypatch, way):
     """In its own network, a command that ignores the context cannot reach another broker's default port."""

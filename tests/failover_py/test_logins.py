@@ -39,6 +39,7 @@ def block_hashing(stack, node, count=8):
     return crowd
 
 
+@pytest.mark.long
 def test_a_known_user_needs_no_hash_after_a_rolling_restart(new_cluster, stack):
     cluster = new_cluster(with_endless_decoy("shop"), has_tls=True).start()
     master = cluster.serving()
@@ -134,6 +135,7 @@ def test_an_adoption_closes_nothing_and_a_new_password_gives_java_an_exception(n
         until("the client gets a JMSSecurityException", lambda: fleet.events["refused"])
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("has_tls", [True, pytest.param(False, marks=pytest.mark.long)])
 def test_a_node_copies_missing_issuer_keys_or_reports_them(new_cluster, has_tls):
     with Issuer() as issuer:

@@ -2,6 +2,8 @@
 
 import signal
 
+import pytest
+
 from cluster_handle import ask
 from support.brokers.nodes import until
 from support.brokers.resizable import Resizable
@@ -59,6 +61,7 @@ def test_first_definitions_apply_before_they_are_stored_and_bring_no_user_back(t
         assert (operators(alone.join(), *names), alone.get("/metrics").status) == ([], 200)
 
 
+@pytest.mark.long
 def test_a_new_node_needs_no_files(tmp_path):
     with Resizable(tmp_path) as cluster:
         first = join(cluster, "n1", users("leaves") + rules("old"), replicas=1)

@@ -286,6 +286,7 @@ def test_the_fixture_of_format_1_is_imported(target, stomp):
     )
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "store", ["shared", *(pytest.param(kind, marks=pytest.mark.long) for kind in ("postgres", "mariadb"))]
 )

@@ -238,6 +238,7 @@ def test_only_the_connector_with_need_client_auth_requires_a_certificate(tmp_pat
             stream.recv(1)
 
 
+@pytest.mark.long
 def test_a_bridge_uses_the_stores_of_the_ssl_context(tmp_path, stores):
     connectors = '<transportConnector uri="ssl://127.0.0.1:{secure}?needClientAuth=true"/>'
     hub = FromXml(tmp_path / "hub", xml(ssl_context(stores / "broker.p12", stores / "broker.ts"), connectors))

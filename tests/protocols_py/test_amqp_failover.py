@@ -2,6 +2,7 @@
 
 import threading
 
+import pytest
 from proton import Delivery, Link, Message, symbol
 from proton.handlers import MessagingHandler
 from proton.reactor import Backoff, Container
@@ -68,6 +69,7 @@ class Ledger(MessagingHandler):
         self.on_sendable(event)
 
 
+@pytest.mark.long
 def test_open_lists_the_nodes(cluster):
     with Amqp(cluster.master_node().amqp_url) as client:
         servers = client.connection.remote_properties[symbol("failover-server-list")]

@@ -31,6 +31,7 @@ def test_default_client_sends_and_receives(broker, name, options):
         assert client.receiver(name).drain() == []
 
 
+@pytest.mark.long
 def test_credit_and_windows_are_renewed(client, name):
     client.send(name, *range(5000))
     assert client.receiver(name).consume() == list(range(5000))

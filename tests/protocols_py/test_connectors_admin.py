@@ -42,6 +42,7 @@ def test_connections_show_their_protocol(broker, name):
         assert connection.conn.container in bean
 
 
+@pytest.mark.long
 def test_a_replica_lists_and_deletes_sessions_and_retained_messages(cluster, name):
     replica = cluster.replica_node()
     leave_session(cluster.master_node(), name, name)

@@ -121,6 +121,7 @@ def test_an_interrupted_post_ends_the_tunnel(broker, tunnel):
     until("the connection is gone", lambda: tunnel.id not in connections(broker))
 
 
+@pytest.mark.long
 def test_messages_larger_than_the_budget_pass_in_any_encoding(broker, name):
     body = b"".join(b"%7d" % (number // 40) for number in range(450_000))
 
@@ -253,6 +254,7 @@ def test_a_large_command_without_a_login_is_refused_without_waiting_for_one(star
         assert status == 200 or "65536 bytes of XML, the limit without a login" in response.text
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("item", "count", "reason"),
     [("<a/>", 1_000_001, "1000000 elements"), ("&lt;", 2_000_001, "2000000 character references")],

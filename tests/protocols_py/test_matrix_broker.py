@@ -82,6 +82,7 @@ def await_demand(near, far):
         consumer.receive()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("source", PROTOCOLS)
 def test_a_dead_letter_shows_its_cause_and_can_be_retried(broker, connect, queue, name, source):
     connect(source, broker).send(queue, Note("poison", {"test": name}, "c-1"))
@@ -247,6 +248,7 @@ def test_the_sql_store_shows_and_keeps_each_format(tmp_path):
                 assert (note.body, note.properties["unit"]) == ("21.5", "C")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("source", "body", "kind"),
     [

@@ -92,6 +92,7 @@ def test_messages_of_every_size_around_a_datagram(client, name):
         assert client.receive(name, 1) == [size]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("size", [10_000, 100_000, 500_000, 3_000_000])
 def test_large_messages(client, name, size):
     need_receive_buffer()

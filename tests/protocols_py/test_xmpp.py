@@ -129,6 +129,7 @@ def test_jms_writes_to_rooms_and_users(slix, jms, name):
     assert (got["body"], got["from"], got["id"]) == ("hello", "desk@localhost/7", "'><x\ufffd")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("options", ["", "?jms.useCompression=true"])
 def test_text_up_to_the_limit_arrives_whole(broker, name, options):
     incompressible = random.Random(1).randbytes(700_000).hex()

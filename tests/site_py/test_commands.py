@@ -62,6 +62,7 @@ def test_a_standby_site_does_not_present_itself_as_an_empty_broker(pair):
     assert response.status == 503 and "primary site" in response.text
 
 
+@pytest.mark.long
 def test_a_switchover_with_a_target_can_be_repeated_at_either_site(pair):
     generation = pair.east.status()["generation"]
     assert "the sites are east and west" in refusal(pair.east, "site", "switchover", "--to", "north")
@@ -126,6 +127,7 @@ def test_a_promotion_shows_the_age_first_and_a_rejoin_needs_a_decision(pair):
     pair.west.run("site", "status", "--wait", "20s")
 
 
+@pytest.mark.long
 def test_a_primary_resumes_and_detaches_without_its_standby_site(pair):
     for site in pair.sites:
         site.kill()

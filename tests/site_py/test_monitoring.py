@@ -18,6 +18,7 @@ def metrics(site):
     return {name: float(value) for name, value in found}
 
 
+@pytest.mark.long
 def test_health_checks_follow_a_switchover(pair):
     def checks():
         nodes = [site.master() for site in pair.sites]
