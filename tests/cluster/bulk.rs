@@ -1,11 +1,16 @@
 //! Bulk work slows clients down, but must not delay the master's heartbeats.
 
+use std::time::Duration;
+
 use replicamq_harness::cluster::Cluster;
 use replicamq_harness::stomp::Client;
 
 const QUEUE: &str = "/queue/bulk";
 const TRANSACTION: (&str, &str) = ("transaction", "bulk");
 const MESSAGES: usize = 100_000;
+
+/// The receipt comes after the broker has handled every message.
+const COMMIT_TIMEOUT: Duration = Duration::from_mins(3);
 
 fn send_in_one_transaction(client: &mut Client) {
     client.write("BEGIN", &[TRANSACTION], "");
@@ -22,7 +27,8 @@ fn assert_lease_is_kept(io_threads: usize) {
     let cluster = Cluster::start_with(&format!("io_threads = {io_threads}"));
     let (master, epoch) = (&cluster.nodes[cluster.master()], cluster.epoch());
     let logged = master.log().len();
-    let mut client = Client::connect(master.stomp).expect("the master accepts clients");
+    let client = Client::connect_within(master.stomp, COMMIT_TIMEOUT);
+    let mut client = client.expect("the master accepts clients");
     send_in_one_transaction(&mut client);
     let log = master.log();
     assert!(!log[logged..].contains("quorum lost"), "{log}");
