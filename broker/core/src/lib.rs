@@ -65,7 +65,7 @@ pub use broker::{
 };
 #[doc(hidden)]
 pub use broker::{ManagedDestination, unreplicated};
-pub use compatibility::Compatibility;
+pub use compatibility::{Compatibility, Difference};
 #[doc(hidden)]
 pub use keyspace::body::CHUNK_BYTES;
 #[doc(hidden)]

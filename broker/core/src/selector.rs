@@ -57,7 +57,7 @@ use std::sync::Arc;
 
 use replicamq_proto::store::v1::Message;
 
-use crate::compatibility::Compatibility;
+use crate::compatibility::{Compatibility, Difference};
 use crate::message::provenance::Provenance;
 use crate::selector::limits::SELECTOR_BYTES_MAX;
 use evaluate::Evaluation;
@@ -208,7 +208,7 @@ impl Selector {
     }
 
     pub(crate) fn is_activemq(&self) -> bool {
-        self.dialect.is_activemq()
+        self.dialect.selects(Difference::Selectors)
     }
 
     /// The selector as it was written, prefixes included.

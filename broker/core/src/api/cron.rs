@@ -6,7 +6,7 @@
 
 use thiserror::Error;
 
-use crate::compatibility::Compatibility;
+use crate::compatibility::{Compatibility, Difference};
 use crate::util::time_zone::TimeZone;
 
 /// A line may be so long: what is stored and looked at is bounded.
@@ -167,7 +167,7 @@ impl Cron {
     }
 
     pub(crate) fn is_activemq(&self) -> bool {
-        self.dialect.is_activemq()
+        self.dialect.selects(Difference::Cron)
     }
 
     pub(crate) fn zone(&self) -> Option<&TimeZone> {
@@ -244,7 +244,7 @@ impl Field {
     fn parse(&self, text: &str, dialect: Compatibility) -> Result<u64, CronError> {
         let bits = match text.split_once('/') {
             // The step applies to the whole list before it.
-            Some((list, step)) if dialect.is_activemq() && number(step).is_some() => {
+            Some((list, step)) if dialect.selects(Difference::Cron) && number(step).is_some() => {
                 let step = number(step).filter(|step| *step > 0);
                 let multiples = step.and_then(|step| bits(0, self.last, step));
                 self.list(list, dialect)

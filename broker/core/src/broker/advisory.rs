@@ -14,6 +14,7 @@ use crate::api::command::Command;
 use crate::api::effect::Effect;
 use crate::broker::Broker;
 use crate::broker::inbound::produce::Aim;
+use crate::compatibility::Difference;
 use crate::pattern::{Pattern, is_wild};
 use crate::policy::Policy;
 use crate::policy::advisories::Optional;
@@ -356,7 +357,10 @@ impl Broker {
     /// The topic after the prefix. For most subjects, ActiveMQ writes a temporary destination as `TempQueue` or `TempTopic`.
     fn advisory_name(&self, subject: &str, about: &About) -> String {
         let is_marked = about.is_temporary
-            && self.limits.compatibility.is_activemq()
+            && self
+                .limits
+                .compatibility
+                .selects(Difference::TemporaryAdvisories)
             && !matches!(subject, "Consumer" | "NoConsumer" | "Expired");
         let mark = if is_marked { "Temp" } else { "" };
         format!("{subject}.{mark}{}", about.topic)

@@ -6,7 +6,7 @@ use super::expression::{Between, Comparison, Expression, In, Like};
 use super::identifier::Identifier;
 use super::number::{Number, Operator};
 use super::value::Value;
-use crate::compatibility::Compatibility;
+use crate::compatibility::{Compatibility, Difference};
 
 /// A longer concatenation is unknown.
 const JOINED_BYTES_MAX: usize = 64 << 10;
@@ -96,7 +96,7 @@ impl<'l, 'v, L: Fn(&'v Identifier) -> Value<'v>> Evaluation<'l, L> {
             return Operand::Value(self.value(expression));
         };
         let first = self.operand(first);
-        if self.dialect.is_activemq()
+        if self.dialect.selects(Difference::Selectors)
             && let Value::Str(text) = first.value()
             && rest.iter().all(|(operator, _)| *operator == Operator::Add)
         {
@@ -147,7 +147,7 @@ impl<'l, 'v, L: Fn(&'v Identifier) -> Value<'v>> Evaluation<'l, L> {
     }
 
     fn compare(&self, left: Value<'_>, comparison: Comparison, right: Value<'_>) -> Option<bool> {
-        let is_activemq = self.dialect.is_activemq();
+        let is_activemq = self.dialect.selects(Difference::Selectors);
         match self.pair(left, right) {
             Pair::Unknown => None,
             Pair::Numbers(left, right) => Some(comparison.holds(left.compare(right))),
@@ -195,7 +195,7 @@ impl<'l, 'v, L: Fn(&'v Identifier) -> Value<'v>> Evaluation<'l, L> {
             }
             is_comparable = true;
         }
-        if !is_comparable && self.dialect.is_activemq() {
+        if !is_comparable && self.dialect.selects(Difference::Selectors) {
             return None;
         }
         Some(is_comparable && list.negated)
@@ -207,7 +207,7 @@ impl<'l, 'v, L: Fn(&'v Identifier) -> Value<'v>> Evaluation<'l, L> {
             Value::Null => None,
             Value::Str(text) => Some(like.pattern.matches(text) != like.negated),
             Value::Bool(_) | Value::Long(_) | Value::Double(_) | Value::Other => {
-                Some(like.negated && self.dialect.is_activemq())
+                Some(like.negated && self.dialect.selects(Difference::Selectors))
             }
         }
     }

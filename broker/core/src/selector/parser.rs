@@ -22,7 +22,7 @@ use super::expression::{Comparison, Expression, Literal};
 use super::identifier::Identifier;
 use super::lexer::{EXACT_MAX, Keyword, Kind, Lexer, Symbol, Token};
 use super::number::{Number, Operator};
-use crate::compatibility::Compatibility;
+use crate::compatibility::{Compatibility, Difference};
 use crate::selector::limits::SELECTOR_DEPTH_MAX;
 
 mod predicate;
@@ -140,7 +140,9 @@ impl<'t> Parser<'t> {
     }
 
     fn negation(&mut self) -> Result<Parsed, Place> {
-        if self.dialect.is_activemq() || self.token.kind != Kind::Keyword(Keyword::Not) {
+        if self.dialect.selects(Difference::Selectors)
+            || self.token.kind != Kind::Keyword(Keyword::Not)
+        {
             return self.predicate();
         }
         self.not(Self::negation)
@@ -172,8 +174,8 @@ impl<'t> Parser<'t> {
         let first = part(self)?;
         let mut rest = Vec::new();
         // In ActiveMQ's dialect, `+` appends any value to a string.
-        let mut may_be_text =
-            self.dialect.is_activemq() && matches!(first.kind, Type::Text | Type::Any);
+        let mut may_be_text = self.dialect.selects(Difference::Selectors)
+            && matches!(first.kind, Type::Text | Type::Any);
         while let Some(operator) = self.take_one_of(operators)? {
             may_be_text &= operator == Operator::Add;
             if !may_be_text {
@@ -198,7 +200,9 @@ impl<'t> Parser<'t> {
 
     fn signed(&mut self) -> Result<Parsed, Place> {
         let from = self.token.from;
-        if self.dialect.is_activemq() && self.token.kind == Kind::Keyword(Keyword::Not) {
+        if self.dialect.selects(Difference::Selectors)
+            && self.token.kind == Kind::Keyword(Keyword::Not)
+        {
             return self.not(Self::signed);
         }
         let Some(operator) = self.take_one_of(SUM)? else {

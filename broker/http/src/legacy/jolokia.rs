@@ -23,6 +23,7 @@ use axum::http::{Method, header};
 use axum::response::{IntoResponse, Response};
 use replicamq::host::AdminHandle;
 use replicamq::host::budget::{self, Upload};
+use replicamq_core::Difference;
 use replicamq_transport::clock;
 use serde_json::{Value, json};
 
@@ -75,7 +76,10 @@ pub(super) async fn handle(Auth(admin): Auth, request: HttpRequest) -> Response 
         .headers
         .get(header::ACCEPT)
         .and_then(|it| it.to_str().ok());
-    let prefers_json = admin.config().compatibility.is_activemq()
+    let prefers_json = admin
+        .config()
+        .compatibility
+        .selects(Difference::JolokiaMediaType)
         || accepted.is_some_and(|it| it.contains("application/json"));
     let media_type = match options.get("mimeType") {
         None if prefers_json => "application/json;charset=utf-8",

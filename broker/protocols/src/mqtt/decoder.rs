@@ -3,7 +3,7 @@
 //! A packet with an invalid or oversized fixed header is rejected before its contents are read.
 
 use bytes::{Buf, Bytes, BytesMut};
-use replicamq_core::{CHUNK_BYTES, Compatibility, Encoding};
+use replicamq_core::{CHUNK_BYTES, Compatibility, Difference, Encoding};
 
 use super::fault::Fault;
 use super::packet::Publish;
@@ -71,7 +71,7 @@ impl Decoder {
     pub(super) fn new(packet_bytes_max: usize, compatibility: Compatibility) -> Self {
         Self {
             packet_bytes_max,
-            connect_bytes_max: if compatibility.is_activemq() {
+            connect_bytes_max: if compatibility.selects(Difference::MqttLargeConnect) {
                 COMPATIBLE_CONNECT_BYTES_MAX
             } else {
                 CONNECT_BYTES_MAX

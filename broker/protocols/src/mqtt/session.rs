@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use bytes::{BufMut, BytesMut};
 use replicamq_core::mqtt::{Request, Step};
-use replicamq_core::{Command, Effect, Refusal};
+use replicamq_core::{Command, Difference, Effect, Refusal};
 use replicamq_proto::store::v1::Message;
 
 use self::connect::Handshake;
@@ -487,7 +487,11 @@ impl Speaker for Session {
 
     fn room(&self) -> usize {
         let is_budgeted = self.phase == Phase::Connected
-            || (self.phase == Phase::Opening && self.config.compatibility.is_activemq());
+            || (self.phase == Phase::Opening
+                && self
+                    .config
+                    .compatibility
+                    .selects(Difference::MqttLargeConnect));
         let is_large = is_budgeted && self.intake.large_since_ms().is_some();
         if is_large { self.decoder.wanted } else { 0 }
     }

@@ -7,7 +7,7 @@
 use bytes::{Buf, Bytes, BytesMut};
 use memchr::{memchr, memchr2};
 
-use replicamq_core::{CHUNK_BYTES, Compatibility, Encoding};
+use replicamq_core::{CHUNK_BYTES, Compatibility, Difference, Encoding};
 
 use super::{Frame, Limits, Verb, Version, Violation};
 use crate::session::{Chunk, WHOLE_FRAME_BYTES_MAX};
@@ -390,7 +390,7 @@ impl Decoder {
             return Ok(());
         }
         let version = if raw { Version::V1_0 } else { self.version };
-        let value_version = if self.compatibility.is_activemq() && !raw {
+        let value_version = if self.compatibility.selects(Difference::StompEscapes) && !raw {
             version.max(Version::V1_1)
         } else {
             version

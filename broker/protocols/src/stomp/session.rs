@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::{BufMut, BytesMut};
-use replicamq_core::{Command, Effect, Receipt, TransactionId};
+use replicamq_core::{Command, Difference, Effect, Receipt, TransactionId};
 use replicamq_proto::store::v1::Message;
 
 use self::owed::{Answer, Owed, Request};
@@ -402,7 +402,7 @@ impl Session {
 
     fn write_error(&self, fault: &Fault, receipt: Option<&str>, write: &mut BytesMut) {
         let mut writer = Writer::begin(Verb::Error, self.version, write);
-        let title = if self.is_activemq() {
+        let title = if self.selects(Difference::StompErrorTitle) {
             fault.activemq_title()
         } else {
             fault.title()

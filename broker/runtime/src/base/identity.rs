@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::{env, fs};
 
-use replicamq_core::{Identity, TimeZone};
+use replicamq_core::{Difference, Identity, TimeZone};
 
 use replicamq_config::{ClientPort, Config, Endpoint, Language};
 
@@ -43,7 +43,7 @@ pub(crate) fn identity(config: &Config) -> Identity {
 
 /// The zone of new cron schedules: that of `TZ` or the machine in ActiveMQ mode. `None` is UTC.
 pub(crate) fn time_zone(config: &Config) -> Option<TimeZone> {
-    if !config.compatibility.is_activemq() {
+    if !config.compatibility.selects(Difference::Cron) {
         return None;
     }
     let Ok(name) = env::var("TZ") else {

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use futures::future::BoxFuture;
 use replicamq_config::Config;
+use replicamq_core::Difference;
 use replicamq_storage::Roster;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -116,7 +117,8 @@ impl Group {
         Some(Self {
             lock,
             process: process.to_owned(),
-            waits_alone: config.sql.is_some() && config.compatibility.is_activemq(),
+            waits_alone: config.sql.is_some()
+                && config.compatibility.selects(Difference::SqlOutage),
             is_listed,
             record,
             roster,

@@ -4,6 +4,7 @@ mod overrides;
 
 use std::sync::Arc;
 
+use replicamq_core::Difference;
 use replicamq_protocols::session::{InflateLimit, OpenWireSettings, SessionConfig};
 use replicamq_protocols::stomp;
 use replicamq_protocols::websocket::Origins;
@@ -44,7 +45,7 @@ pub(super) async fn reserve(
     if config.clients.iter().any(ClientPort::needs_gateway) {
         shares = shares.with_gateways();
     }
-    if config.compatibility.is_activemq() {
+    if config.compatibility.selects(Difference::MqttLargeConnect) {
         shares = shares.with_logins();
     }
     let gateway_shares = [(); 2].map(|()| Arc::new(Semaphore::new(shares.gateways)));

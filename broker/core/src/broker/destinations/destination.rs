@@ -5,6 +5,7 @@ use crate::api::admin::Destination;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::advisory::Change;
+use crate::compatibility::Difference;
 use crate::keyspace::{queue, topic};
 use crate::pattern::is_wild;
 use crate::state::outbox::Safe;
@@ -70,7 +71,7 @@ impl Broker {
             self.route_new(Target::Queue(key));
         }
         let feed = &mut self.feeds[key];
-        if feed.policy.is_lasting() || self.limits.compatibility.is_activemq() {
+        if feed.policy.is_lasting() || self.limits.compatibility.selects(Difference::EmptyQueue) {
             self.outbox.touch_feed(key, feed);
         }
         self.tell_destination(Target::Queue(key), Change::Made);

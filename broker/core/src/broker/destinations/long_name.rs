@@ -3,6 +3,7 @@
 use crate::api::address::{Address, DestinationKind};
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
+use crate::compatibility::Difference;
 use crate::keyspace::format;
 use crate::util::names::long_bytes;
 
@@ -15,7 +16,9 @@ const LONG_NAMES_BYTES_MAX: usize = 64 << 20;
 impl Broker {
     /// The longest name of one topic, and the longest MQTT filter.
     pub(in crate::broker) fn topic_name_limit(&self) -> usize {
-        if self.limits.compatibility.is_activemq() && self.may_write(format::RELEASE_0_3) {
+        if self.limits.compatibility.selects(Difference::MqttLongTopic)
+            && self.may_write(format::RELEASE_0_3)
+        {
             return LONG_NAME_BYTES_MAX.max(self.limits.name_bytes_max);
         }
         self.limits.name_bytes_max

@@ -14,7 +14,7 @@ use crate::api::effect::{Effect, LoadRequest};
 use crate::api::refusal::Refusal;
 use crate::api::schedule::{Due, Repeat, Schedule};
 use crate::broker::{Broker, LoadFor};
-use crate::compatibility::Compatibility;
+use crate::compatibility::{Compatibility, Difference};
 use crate::keyspace::schedule::{self, Job, Place, Record, TOTALS_KIND};
 use crate::keyspace::{format, kind_range};
 use crate::message::survey::checksum;
@@ -70,7 +70,7 @@ impl Broker {
         encoded_bytes: usize,
     ) -> Result<Option<Box<Plan>>, Refusal> {
         let limits = &self.limits;
-        if limits.compatibility.is_activemq() {
+        if limits.compatibility.selects(Difference::Cron) {
             let cron = schedule.cron.take();
             let cron = cron.map(|cron| cron.in_activemq(limits.time_zone.as_ref()));
             schedule.cron = cron.transpose().map_err(|error| Refusal::Unfit {

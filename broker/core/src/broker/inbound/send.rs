@@ -12,7 +12,7 @@ use crate::broker::Broker;
 use crate::broker::inbound::route::Route;
 use crate::broker::inbound::schedule::is_errand;
 use crate::broker::mqtt::clear_packet_id;
-use crate::compatibility::Compatibility;
+use crate::compatibility::{Compatibility, Difference};
 use crate::keyspace::format;
 use crate::message::provenance::{set_send_id, set_sender};
 use crate::message::view::{MessageView, StoredFormat};
@@ -311,7 +311,9 @@ fn gone(message: &Message, compatibility: Compatibility) -> Result<Safe, Refusal
         StoredFormat::OpenWire
         | StoredFormat::Stomp
         | StoredFormat::Unspecified
-        | StoredFormat::Unknown => view.is_from_jms() || compatibility.is_activemq(),
+        | StoredFormat::Unknown => {
+            view.is_from_jms() || compatibility.selects(Difference::StompGoneDestination)
+        }
     };
     if is_refused {
         let address = message.destination.clone();

@@ -14,7 +14,7 @@ use crate::api::ids::{DeliveryId, SubscriptionId};
 use crate::api::mqtt::{PACKET_ID_MAX, SESSION_QUEUE};
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
-use crate::compatibility::Compatibility;
+use crate::compatibility::{Compatibility, Difference};
 use crate::keyspace::queue;
 use crate::state::connection::flow::Place;
 use crate::state::connection::{Connection, NewSubscription, Source, Subscription};
@@ -46,7 +46,7 @@ impl Feed {
         loaded: &mut [Loaded],
         compatibility: Compatibility,
     ) {
-        if !compatibility.is_activemq() || !self.is_mqtt() {
+        if !compatibility.selects(Difference::MqttExpiredDelivery) || !self.is_mqtt() {
             return;
         }
         for (sequence, _, message) in loaded {
@@ -257,7 +257,10 @@ impl Broker {
         for consumer in consumers.copied().collect::<Vec<_>>() {
             self.settle_unconfirmed(consumer);
         }
-        if self.limits.compatibility.is_activemq()
+        if self
+            .limits
+            .compatibility
+            .selects(Difference::MqttExpiredDelivery)
             && let Ok(consumer) = self.subscription(connection, SESSION_QUEUE)
         {
             self.suspend_expiry(consumer);

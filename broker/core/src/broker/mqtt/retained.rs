@@ -14,6 +14,7 @@ use crate::api::effect::Effect;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::access::may_read;
+use crate::compatibility::Difference;
 use crate::keyspace::format;
 use crate::keyspace::mqtt::retained_key;
 use crate::message::retain;
@@ -82,7 +83,9 @@ impl Broker {
 
     /// A broker that sends its retained messages on demand forwards MQTT's retain flag without the property.
     fn is_retained_remotely(&self, message: &Message) -> bool {
-        self.limits.compatibility.is_activemq()
+        self.limits
+            .compatibility
+            .selects(Difference::RetainedMessages)
             && !message.broker_path.is_empty()
             && !retain::has_request(message)
     }
@@ -112,7 +115,11 @@ impl Broker {
             return Safe::Now;
         }
         let safe = self.store_retained(key, message);
-        if self.limits.compatibility.is_activemq() {
+        if self
+            .limits
+            .compatibility
+            .selects(Difference::RetainedMessages)
+        {
             retain::clear(message);
             *encoded_bytes = message.encoded_len();
         }

@@ -11,6 +11,7 @@ use crate::api::address::DestinationKind;
 use crate::api::effect::Effect;
 use crate::broker::Broker;
 use crate::broker::access::may_read;
+use crate::compatibility::Difference;
 use crate::message::retain;
 use crate::pattern::Pattern;
 use crate::state::connection::{Source, Subscription};
@@ -28,7 +29,10 @@ impl Broker {
     ) {
         let subscription = &self.clients.subscriptions[key];
         if self.mqtt.retained.len() == 0
-            || !self.limits.compatibility.is_activemq()
+            || !self
+                .limits
+                .compatibility
+                .selects(Difference::RetainedMessages)
             || !matches!(subscription.source, Source::Topic(_) | Source::Several)
         {
             return;
@@ -63,7 +67,12 @@ impl Broker {
 
     /// Finds a topic, and creates it again if only its retained message is left.
     pub(in crate::broker) fn topic_to_recover(&mut self, name: &str) -> Option<Key<Topic>> {
-        if self.limits.compatibility.is_activemq() && self.mqtt.retained.get(name).is_some() {
+        if self
+            .limits
+            .compatibility
+            .selects(Difference::RetainedMessages)
+            && self.mqtt.retained.get(name).is_some()
+        {
             // The consumer is not its creator.
             let creator = self.quotas.creator.take();
             let topic = self.topic(name).ok();
@@ -76,11 +85,11 @@ impl Broker {
     /// The retained message of a topic, for a new durable subscription or consumer queue. It has no sequence.
     pub(in crate::broker) fn retained_publication(&self, key: Key<Topic>) -> Option<Publication> {
         let name = &self.topics[key].record.name;
-        let encoded = self
-            .mqtt
-            .retained
-            .get(name)
-            .filter(|_| self.limits.compatibility.is_activemq())?;
+        let encoded = self.mqtt.retained.get(name).filter(|_| {
+            self.limits
+                .compatibility
+                .selects(Difference::RetainedMessages)
+        })?;
         let mut message = self.retained_copy(name, encoded.decode())?;
         retain::mark(&mut message);
         Some(Publication {

@@ -7,6 +7,7 @@ use crate::api::address::ADVISORIES;
 use crate::broker::Broker;
 use crate::broker::access::may_read;
 use crate::broker::inbound::route::Route;
+use crate::compatibility::Difference;
 use crate::keyspace::mqtt::SubscriptionRecord;
 use crate::message::primitive::Primitive;
 use crate::message::retain::{has_request, is_recovered};
@@ -185,8 +186,11 @@ impl Broker {
                 .iter()
                 .map(|one| &session.subscriptions[&one.1].record);
             // ActiveMQ keeps QoS 0 publications too for an offline subscription with a higher QoS.
-            let keeps_all =
-                self.limits.compatibility.is_activemq() && records.clone().any(|it| it.qos > 0);
+            let keeps_all = self
+                .limits
+                .compatibility
+                .selects(Difference::MqttOfflineQos0)
+                && records.clone().any(|it| it.qos > 0);
             let fields = records
                 .filter(|record| !record.hides(name))
                 .filter(|record| !(published.is_recovered && record.declines_retained))

@@ -10,6 +10,7 @@ use crate::api::mqtt::{NEVER_EXPIRES, Open, Opened, Will};
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::access::denied;
+use crate::compatibility::Difference;
 use crate::keyspace::format;
 use crate::keyspace::mqtt::{Part, SessionRecord, User, WillRecord, session_key};
 use crate::policy::quota::Resource;
@@ -154,7 +155,9 @@ impl Broker {
         }
         match will_topic.map_or(Ok(()), |topic| self.authorize_write(rights, topic, true)) {
             // `publish_will` checks the right again, and drops the will.
-            Err(refusal @ Refusal::Denied(_)) if self.limits.compatibility.is_activemq() => {
+            Err(refusal @ Refusal::Denied(_))
+                if self.limits.compatibility.selects(Difference::MqttDenial) =>
+            {
                 self.actor(connection).audit_refusal(&refusal, effects);
                 Ok(())
             }

@@ -12,6 +12,7 @@ use crate::api::network::{BridgeEvent, Demand, DemandId};
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::access::{denied, url};
+use crate::compatibility::Difference;
 use crate::policy::Policies;
 use crate::policy::permission::{Right, Rights};
 use crate::state::connection::{Connection, Source, Subscription};
@@ -123,7 +124,10 @@ impl Broker {
             selector: (subscription.selector.as_ref()).map(|it| it.condition_text().to_owned()),
             priority: subscription.priority,
             is_retroactive: subscription.usage.is_retroactive
-                && self.limits.compatibility.is_activemq(),
+                && self
+                    .limits
+                    .compatibility
+                    .selects(Difference::RetainedMessages),
             ..local(id, addresses.join(","))
         })
     }
@@ -133,7 +137,11 @@ impl Broker {
         let record = &self.mqtt.subscription(member).record;
         let wants_retained = record.share.is_none() && !record.declines_retained;
         Demand {
-            is_retroactive: wants_retained && self.limits.compatibility.is_activemq(),
+            is_retroactive: wants_retained
+                && self
+                    .limits
+                    .compatibility
+                    .selects(Difference::RetainedMessages),
             ..local(id, topic)
         }
     }

@@ -11,6 +11,7 @@ use replicamq_proto::store::v1::Message;
 
 use crate::api::address::{Address, DestinationKind};
 use crate::broker::Broker;
+use crate::compatibility::Difference;
 use crate::message::retain;
 use crate::pattern::Pattern;
 use crate::selector::wants;
@@ -29,7 +30,12 @@ const TURNS_MAX: usize = 8;
 impl Broker {
     pub(super) fn start_recovery(&mut self, key: Key<RemoteDemand>) {
         let demand = &self.network.demands.all[key];
-        if !demand.relayed.is_retroactive || !self.limits.compatibility.is_activemq() {
+        if !demand.relayed.is_retroactive
+            || !self
+                .limits
+                .compatibility
+                .selects(Difference::RetainedMessages)
+        {
             return;
         }
         let topics = demand

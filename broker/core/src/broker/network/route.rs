@@ -15,6 +15,7 @@ use crate::api::network::BridgeOptions;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::subscriptions::durable::Terms;
+use crate::compatibility::Difference;
 use crate::keyspace::durable;
 use crate::policy::pending_max::{PendingLimits, PendingMax};
 use crate::selector::{Crossing, Replay, Selector};
@@ -229,8 +230,11 @@ impl Broker {
             return wanted;
         };
         let options = &self.network.links[&link].bridge.options;
-        let merges_distant =
-            options.conduit_network_queue_subscriptions || !self.limits.compatibility.is_activemq();
+        let merges_distant = options.conduit_network_queue_subscriptions
+            || !self
+                .limits
+                .compatibility
+                .selects(Difference::NetworkConduit);
         let mut groups = BTreeMap::new();
         for demand in demands {
             let selector = demand.selector.as_ref();

@@ -6,7 +6,7 @@ use replicamq_proto::store::v1::Message;
 
 use crate::api::effect::Effect;
 use crate::broker::Broker;
-use crate::compatibility::Compatibility;
+use crate::compatibility::Difference;
 use crate::keyspace::format;
 use crate::state::entry::cost;
 use crate::state::queue::feed::{Feed, Owner};
@@ -69,7 +69,11 @@ impl Broker {
         let policy = &self.topics[key].policy;
         // As in ActiveMQ, the policy alone does not make a durable subscription retroactive.
         let is_retroactive = policy.always_retroactive && matches!(target, Target::Queue(_))
-            || is_requested && self.limits.compatibility == Compatibility::ActiveMq;
+            || is_requested
+                && self
+                    .limits
+                    .compatibility
+                    .selects(Difference::RetroactiveDurable);
         if !is_retroactive {
             return Vec::new();
         }

@@ -3,6 +3,7 @@
 use crate::api::address::{Address, DestinationKind};
 use crate::api::command::{Credit, Subscribe};
 use crate::broker::Broker;
+use crate::compatibility::Difference;
 use crate::policy::Policy;
 use crate::state::connection::Subscription;
 use crate::state::connection::prefetch::PrefetchPolicy;
@@ -21,7 +22,10 @@ const AGE_BITS: u32 = 48;
 impl Broker {
     /// Sets the prefetch of a new subscription. One to several destinations takes the policy of its first address.
     pub(super) fn apply_prefetch(&mut self, key: Key<Subscription>, subscribe: &Subscribe) {
-        let is_activemq = self.limits.compatibility.is_activemq();
+        let is_activemq = self
+            .limits
+            .compatibility
+            .selects(Difference::PrefetchPolicy);
         let (mut prefetch, fallback) =
             if let Some(target) = self.target_of(self.clients.subscriptions[key].source) {
                 let (policy, kind) = (self.policy_of(target), self.address(target).kind);

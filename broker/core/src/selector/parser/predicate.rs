@@ -4,6 +4,7 @@ use super::{
     A_NUMBER, A_TEXT, COMPARISONS, Comparison, Expression, Keyword, Kind, Literal, Operator,
     Parsed, Parser, Place, SUM, SelectorFault, Symbol, Type,
 };
+use crate::compatibility::Difference;
 use crate::selector::expression::{Between, In, Like};
 use crate::selector::like::Pattern;
 
@@ -106,7 +107,7 @@ impl Parser<'_> {
     }
 
     fn like(&mut self, value: Parsed, negated: bool) -> Result<Expression, Place> {
-        if !self.dialect.is_activemq() {
+        if !self.dialect.selects(Difference::Selectors) {
             self.check(&value, &[Type::Text], "a string")?;
         }
         let at = self.token.from;

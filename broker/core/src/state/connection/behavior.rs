@@ -4,7 +4,7 @@
 
 use crate::api::command::ClientKind;
 use crate::api::mqtt::connection_name;
-use crate::compatibility::Compatibility;
+use crate::compatibility::{Compatibility, Difference};
 
 /// What happens to a connection when one of its commands is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -136,25 +136,32 @@ impl Behavior {
     #[expect(clippy::match_same_arms, reason = "each kind has its own row")]
     pub(crate) fn of(kind: ClientKind, name: Option<&str>, compatibility: Compatibility) -> Self {
         match kind {
-            ClientKind::Stomp if compatibility.is_activemq() => Self {
-                refusal: OnRefusal::Continue,
-                sees_own_temporary_names: true,
+            ClientKind::Stomp => Self {
+                refusal: if compatibility.selects(Difference::StompRefusal) {
+                    OnRefusal::Continue
+                } else {
+                    Self::SEQUENTIAL.refusal
+                },
+                sees_own_temporary_names: compatibility.selects(Difference::StompOwnReplyTo),
                 ..Self::SEQUENTIAL
             },
-            ClientKind::Stomp => Self::SEQUENTIAL,
             ClientKind::OpenWire => Self {
                 enforces_redelivery_limit: true,
                 pending_results: PendingResults::Unawaited,
                 incomplete_branch: OnIncompleteBranch::RollBack,
                 ..Self::MULTIPLEXED
             },
-            ClientKind::AmqpSole if compatibility.is_activemq() => Self {
-                repeated_failure: OnRepeatedFailure::Redeliver,
-                client_id: ClientIdUse::Exclusive,
-                pending_results: PendingResults::Persistent,
-                ..Self::MULTIPLEXED
-            },
             ClientKind::AmqpSole => Self {
+                repeated_failure: if compatibility.selects(Difference::AmqpRedeliveryLimit) {
+                    OnRepeatedFailure::Redeliver
+                } else {
+                    Self::MULTIPLEXED.repeated_failure
+                },
+                client_id: if compatibility.selects(Difference::AmqpSoleConnection) {
+                    ClientIdUse::Exclusive
+                } else {
+                    Self::MULTIPLEXED.client_id
+                },
                 pending_results: PendingResults::Persistent,
                 ..Self::MULTIPLEXED
             },

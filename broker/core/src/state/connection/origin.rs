@@ -8,7 +8,7 @@ use std::sync::Arc;
 use replicamq_proto::store::v1::{Header, Message};
 
 use crate::api::ids::ConnectionId;
-use crate::compatibility::Compatibility;
+use crate::compatibility::{Compatibility, Difference};
 use crate::limits::identity::ID_PREFIX;
 use crate::message::view::{MessageView, StoredFormat};
 use crate::state::connection::Connection;
@@ -40,7 +40,8 @@ impl Connection {
     /// excludes only those of the connection that subscribed, so only that one sets the client id.
     pub(crate) fn origin_of(&self, message: &Message, is_for_topics: bool) -> Option<&str> {
         let origin = &self.origin;
-        let is_local = !origin.compatibility.is_activemq() || origin.has_no_local_durable;
+        let is_local = !origin.compatibility.selects(Difference::DurableNoLocal)
+            || origin.has_no_local_durable;
         let client_id = self.client_id.as_deref();
         let tag = match MessageView::new(message).format() {
             // MQTT defines no-local by the client id, whatever the compatibility setting.

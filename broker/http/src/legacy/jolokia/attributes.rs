@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use replicamq_core::Difference;
 use replicamq_core::admin::TRANSACTION_MESSAGES_LIMIT;
 use replicamq_proto::admin::v1 as wire;
 use replicamq_proto::management::v1::{BrokerStatistics, Cache, DestinationStatistics, Summary};
@@ -299,7 +300,11 @@ fn as_activemq<'a>(
     one: &'a wire::DestinationStatus,
     facts: &Facts,
 ) -> Option<&'a DestinationStatistics> {
-    let is_compatible = facts.admin.config().compatibility.is_activemq();
+    let is_compatible = facts
+        .admin
+        .config()
+        .compatibility
+        .selects(Difference::JolokiaStatistics);
     one.statistics.as_deref().filter(|_| is_compatible)
 }
 

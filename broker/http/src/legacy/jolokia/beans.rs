@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use replicamq::host::{AdminError, AdminHandle};
+use replicamq_core::Difference;
 use replicamq_proto::admin::v1 as wire;
 use replicamq_proto::management::v1::Cache;
 use serde_json::{Value, json};
@@ -96,7 +97,11 @@ impl Names {
     pub(super) fn new(admin: &AdminHandle) -> Self {
         let broker = ObjectName::new(DOMAIN).with("type", "Broker");
         let mut connectors = admin.connectors();
-        if admin.config().compatibility.is_activemq() {
+        if admin
+            .config()
+            .compatibility
+            .selects(Difference::JolokiaConnectors)
+        {
             for (name, url) in &mut connectors {
                 *url = activemq_url(name, url);
             }

@@ -2,7 +2,7 @@
 //! and a duplicate key.
 
 use bytes::{BufMut, BytesMut};
-use replicamq_core::{Compatibility, MessageView};
+use replicamq_core::{Compatibility, Difference, MessageView};
 use replicamq_proto::store::v1::Message;
 
 use super::SCHEDULING;
@@ -28,8 +28,9 @@ pub(super) fn put_bare_properties(
     let is_replayed = view.header(replicamq_core::history::REPLAY_OF).is_some();
     let id =
         (is_replayed || was_scheduled && is_repeated(sections)).then(|| Id::parse(&message.id));
-    let updates_expiry = (was_scheduled || is_replayed || compatibility.is_activemq())
-        && has_outdated_expiry(message, sections);
+    let updates_expiry =
+        (was_scheduled || is_replayed || compatibility.selects(Difference::AmqpExpiry))
+            && has_outdated_expiry(message, sections);
     let [_, _, properties, application] = sections.leading;
     if id.is_some() || updates_expiry {
         put_fields(

@@ -1,7 +1,7 @@
 //! The core's receipts and refusals, and the dispositions that they become.
 
 use bytes::BytesMut;
-use replicamq_core::{Command, Receipt, Refusal, TransactionId};
+use replicamq_core::{Command, Difference, Receipt, Refusal, TransactionId};
 
 use super::detach::Detaching;
 use super::{LinkId, Session};
@@ -208,7 +208,13 @@ impl Session {
         let has_transaction =
             sent.transaction.is_some() && error.condition != condition::UNKNOWN_TRANSACTION;
         let is_presettled_relay = sent.is_settled && sent.relay_tag.is_some();
-        if has_transaction && is_presettled_relay && self.config.compatibility.is_activemq() {
+        if has_transaction
+            && is_presettled_relay
+            && self
+                .config
+                .compatibility
+                .selects(Difference::AmqpRelayRefusal)
+        {
             self.spoil(sent.transaction, error);
         } else {
             self.fail_link(sent.link, &error.with_tag(sent.relay_tag), write);

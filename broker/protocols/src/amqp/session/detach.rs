@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bytes::BytesMut;
-use replicamq_core::{Command, DurableRequest, Refusal, Seen};
+use replicamq_core::{Command, Difference, DurableRequest, Refusal, Seen};
 
 use super::answer::Sent;
 use super::attach::Place;
@@ -69,7 +69,11 @@ impl Session {
     fn release_prefetched(&mut self, link: LinkId) {
         if let Some(consumer) = self.consumers.get_mut(&link)
             && consumer.default_outcome() == Outcome::FAILED
-            && (consumer.requested_outcome.is_some() || self.config.compatibility.is_activemq())
+            && (consumer.requested_outcome.is_some()
+                || self
+                    .config
+                    .compatibility
+                    .selects(Difference::AmqpDefaultOutcome))
         {
             consumer.requested_outcome = Some(Outcome::Released);
         }

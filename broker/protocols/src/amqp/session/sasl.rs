@@ -1,6 +1,7 @@
 //! Protocol headers and the SASL exchange (OASIS AMQP 1.0, sections 2.2 and 5.3).
 
 use bytes::{Buf, BytesMut};
+use replicamq_core::Difference;
 
 use super::{Failure, Phase, Session};
 use crate::amqp::descriptor;
@@ -85,8 +86,11 @@ impl Session {
                 self.phase = Phase::SaslResponse;
                 return Ok(());
             }
-            "PLAIN" => plain(response, self.config.compatibility.is_activemq())
-                .ok_or("the SASL PLAIN response is malformed or names two users"),
+            "PLAIN" => plain(
+                response,
+                self.config.compatibility.selects(Difference::SaslIdentity),
+            )
+            .ok_or("the SASL PLAIN response is malformed or names two users"),
             "XOAUTH2" if self.logins.token => {
                 xoauth2(response).ok_or("the SASL XOAUTH2 response has no bearer token")
             }

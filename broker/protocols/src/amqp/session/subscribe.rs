@@ -2,7 +2,7 @@
 
 use bytes::BytesMut;
 use replicamq_core::{
-    AcknowledgeMode, Command, Compatibility, DurableRequest, DurableTerms, Subscribe,
+    AcknowledgeMode, Command, Compatibility, Difference, DurableRequest, DurableTerms, Subscribe,
 };
 
 use super::attach::{Attaching, put_capabilities, put_node, without_options};
@@ -167,7 +167,9 @@ fn from_source(
                 };
                 subscribe.priority = clamp_priority(value.parse().map_err(invalid)?);
             }
-            Some((name, _)) if compatibility.is_activemq() => check_ignored_option(name)?,
+            Some((name, _)) if compatibility.selects(Difference::AmqpUnknownOption) => {
+                check_ignored_option(name)?
+            }
             Some(_) | None => {}
         }
     }

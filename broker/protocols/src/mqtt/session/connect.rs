@@ -4,7 +4,7 @@ use std::hash::{BuildHasher, RandomState};
 
 use bytes::{Bytes, BytesMut};
 use replicamq_core::mqtt::{NEVER_EXPIRES, Open, Opened, Step, Will, connection_name};
-use replicamq_core::{ClientKind, Command, Peer, Refusal};
+use replicamq_core::{ClientKind, Command, Difference, Peer, Refusal};
 
 use super::publish::ALIASES_MAX;
 use super::replies::Awaited;
@@ -48,7 +48,14 @@ impl Session {
         self.writer.explains = !properties.declines_problem_information;
         (self.deliveries).configure(properties, self.config.prefetch_max);
         let assigned_client_id = match (connect.client_id, version, connect.clean_start) {
-            ("", _, true) if self.config.compatibility.is_activemq() => Some(random_client_id()),
+            ("", _, true)
+                if self
+                    .config
+                    .compatibility
+                    .selects(Difference::MqttEmptyClientId) =>
+            {
+                Some(random_client_id())
+            }
             ("", Version::V3_1, _) | ("", Version::V3_1_1, false) => {
                 return Err(Fault::ClientIdMissing);
             }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::BytesMut;
 use replicamq_core::mqtt::{Opened, PACKET_ID_MAX, SESSION_QUEUE, Step};
 use replicamq_core::{
-    Absent, Acknowledge, Command, Delivery, DeliveryId, Disposition, SubscriptionId,
+    Absent, Acknowledge, Command, Delivery, DeliveryId, Difference, Disposition, SubscriptionId,
 };
 
 use super::encode::{Encoder, Header};
@@ -324,7 +324,12 @@ impl Session {
         }
         // A client that has seen a QoS 2 PUBLISH keeps its packet id until the handshake is complete.
         let is_own = stable_id.is_some() && delivery.subscription == SESSION_QUEUE;
-        let must_finish = qos == 2 || (is_own && self.config.compatibility.is_activemq());
+        let must_finish = qos == 2
+            || (is_own
+                && self
+                    .config
+                    .compatibility
+                    .selects(Difference::MqttExpiredDelivery));
         let may_expire = !(must_finish && delivery.redelivered);
         if may_expire && (1..=self.unix_ms).contains(&delivery.message.expires_ms) {
             return handle.acknowledge(Disposition::Expired, &mut deliveries.commands);

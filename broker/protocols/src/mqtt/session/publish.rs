@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::{Bytes, BytesMut};
 use replicamq_core::mqtt::Step;
-use replicamq_core::{Command, IdKind, Refusal, Send};
+use replicamq_core::{Command, Difference, IdKind, Refusal, Send};
 
 use super::replies::{Awaited, Outcome, Replies};
 use super::{Session, request};
@@ -182,7 +182,9 @@ impl Session {
         };
         if self.writer.version == Version::V5 {
             self.log(refusal);
-        } else if matches!(refusal, Refusal::Denied(_)) && self.config.compatibility.is_activemq() {
+        } else if matches!(refusal, Refusal::Denied(_))
+            && self.config.compatibility.selects(Difference::MqttDenial)
+        {
             // A disconnected client would repeat it forever. The core has counted and logged it.
             return self.acknowledge(position, Ok(()), write);
         }

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 
 use bytes::BytesMut;
-use replicamq_core::Refusal;
 use replicamq_core::mqtt::{Filter, Options, Step};
+use replicamq_core::{Difference, Refusal};
 
 use super::replies::{Awaited, Outcome, Replies, release_if_empty};
 use super::{Session, request};
@@ -68,7 +68,8 @@ impl Session {
         let (is_subscribe, limit) = (kind == kind::SUBSCRIBE, self.config.subscriptions_max);
         let packet = Filters::parse(reader, self.writer.version, is_subscribe, limit)?;
         let count = packet.filters.len();
-        let closes = self.writer.version != Version::V5 && self.config.compatibility.is_activemq();
+        let closes = self.writer.version != Version::V5
+            && self.config.compatibility.selects(Difference::MqttBadFilter);
         for (index, (text, options)) in packet.filters.into_iter().enumerate() {
             let (step, code) = match topic::filter(text) {
                 Ok(mut filter) => {

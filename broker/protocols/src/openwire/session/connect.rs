@@ -1,7 +1,7 @@
 //! Who speaks to whom, and how: `WireFormatInfo`, `BrokerInfo`, `ConnectionInfo`.
 
 use bytes::BytesMut;
-use replicamq_core::{ClientKind, Command, Peer};
+use replicamq_core::{ClientKind, Command, Difference, Peer};
 
 use super::exception::{Class, Exception};
 use super::failover::keeps_own_servers;
@@ -152,7 +152,11 @@ impl Session {
     /// With ActiveMQ compatibility the close is delayed, and further repetitions do not postpone it.
     pub(super) fn refuse_second_connect(&mut self, now_ms: u64) -> Failure {
         let fault = Fault::ConnectedTwice;
-        if !self.config.compatibility.is_activemq() {
+        if !self
+            .config
+            .compatibility
+            .selects(Difference::OpenWireSecondConnect)
+        {
             return fault.into();
         }
         self.close_due_ms

@@ -2,8 +2,8 @@
 //! needless is ignored.
 
 use replicamq_core::{
-    Absent, Acknowledge, AcknowledgeMode, Command, DeliveryId, Disposition, SubscriptionId,
-    TransactionId,
+    Absent, Acknowledge, AcknowledgeMode, Command, DeliveryId, Difference, Disposition,
+    SubscriptionId, TransactionId,
 };
 
 use super::subscriptions::{Name, Subscription};
@@ -81,7 +81,7 @@ impl Session {
 
     /// ActiveMQ's NACK covers one message, even with `ack:client`.
     fn is_single(&self, frame: &Frame) -> bool {
-        frame.verb == Verb::Nack && self.is_activemq()
+        frame.verb == Verb::Nack && self.selects(Difference::StompNack)
     }
 
     /// 1.2: the `ack` header of the MESSAGE comes back; it names the delivery
@@ -151,7 +151,7 @@ impl Session {
         }
         let requeue = frame.header(REQUEUE);
         let requeue = requeue.and_then(|value| boolean(Verb::Nack, REQUEUE, value).ok());
-        if requeue.unwrap_or(!self.is_activemq()) {
+        if requeue.unwrap_or(!self.selects(Difference::StompNack)) {
             Disposition::Rejected
         } else {
             Disposition::Poisoned

@@ -1,7 +1,7 @@
 //! CONNECT, STOMP and CONNECTED: which version, who beats when.
 
 use bytes::BytesMut;
-use replicamq_core::{ClientKind, Command, Peer};
+use replicamq_core::{ClientKind, Command, Difference, Peer};
 
 use super::owed::Answer;
 use super::{Fault, Phase, Session, invalid};
@@ -43,7 +43,7 @@ impl Session {
         self.pulse = Pulse::new(HeartBeat::default(), now_ms);
         let client_id = frame.header("client-id").filter(|id| !id.is_empty());
         self.has_client_id = client_id.is_some();
-        if self.is_activemq() {
+        if self.selects(Difference::StompSessionId) {
             // Connection numbers start again in each process, so the id includes the time.
             let broker_id = &self.config.openwire.broker_id;
             let generated = || format!("{broker_id}:{}:{}", self.opened_ms, self.id);
@@ -83,7 +83,7 @@ impl Session {
     ) {
         let offer = if !self.config.monitors_inactivity {
             HeartBeat::default()
-        } else if self.is_activemq() {
+        } else if self.selects(Difference::StompClientHeartbeat) {
             ANY_HEART_BEAT
         } else {
             self.config.stomp.heart_beat
@@ -104,7 +104,7 @@ impl Session {
         writer.end();
         self.pulse =
             Pulse::new(agreed, now_ms).with_grace(self.config.stomp.heart_beat_grace_percent);
-        if self.is_activemq() {
+        if self.selects(Difference::StompBrokerHeartbeat) {
             self.beat_delay_ms = agreed.send_ms - self.pulse.beat_interval_ms().unwrap_or(0);
         }
         self.decoder

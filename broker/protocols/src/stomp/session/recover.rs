@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use bytes::BytesMut;
-use replicamq_core::{Command, Receipt, Refusal, SubscriptionId, TransactionId};
+use replicamq_core::{Command, Difference, Receipt, Refusal, SubscriptionId, TransactionId};
 
 use super::outstanding::Deliveries;
 use super::owed::{Answer, Request};
@@ -39,13 +39,13 @@ impl Recovery {
 }
 
 impl Session {
-    pub(super) fn is_activemq(&self) -> bool {
-        self.config.compatibility.is_activemq()
+    pub(super) fn selects(&self, difference: Difference) -> bool {
+        self.config.compatibility.selects(difference)
     }
 
     /// The receipt for a request whose refusal must be undone if the session stays open.
     pub(super) fn owe(&mut self, request: Request, id: Option<&str>) -> Option<Receipt> {
-        if !self.is_activemq() {
+        if !self.selects(Difference::StompRefusal) {
             self.recovery.succeeded(request);
             return self.owed.receipt(id);
         }
@@ -56,7 +56,7 @@ impl Session {
     /// Answers a frame that the session itself cannot accept.
     pub(super) fn reject(&mut self, frame: &Frame, fault: Fault, out: &mut Outputs) {
         let receipt = frame.header("receipt");
-        if !self.is_activemq() || closes_in_activemq(&fault) {
+        if !self.selects(Difference::StompRefusal) || closes_in_activemq(&fault) {
             return self.fail(fault, receipt, &mut out.write);
         }
         self.write_error(&fault, receipt, &mut out.write);
@@ -96,7 +96,7 @@ impl Session {
         let is_last = self.phase == Phase::Connecting
             || matches!(answer, Some(Answer::Disconnected(_)))
             || closes_in_activemq(&fault);
-        if !self.is_activemq() || is_last {
+        if !self.selects(Difference::StompRefusal) || is_last {
             return self.fail(fault, id, write);
         }
         self.write_error(&fault, id, write);
@@ -129,7 +129,7 @@ impl Session {
     /// Deliveries that a transaction acknowledged await another ACK, or their redelivery.
     pub(super) fn restore_acknowledged(&mut self, transaction: TransactionId) {
         let held = self.recovery.acknowledged.remove(&transaction);
-        let are_kept = self.is_activemq();
+        let are_kept = self.selects(Difference::StompAbortedAck);
         for (id, deliveries) in held.unwrap_or_default() {
             if let Some(subscription) = self.subscriptions.get_mut(id) {
                 if are_kept {

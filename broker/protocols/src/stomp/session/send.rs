@@ -1,6 +1,6 @@
 //! SEND: a frame becomes a message.
 
-use replicamq_core::{Command, DEAD_LETTER_HEADERS, IdKind, Send};
+use replicamq_core::{Command, DEAD_LETTER_HEADERS, Difference, IdKind, Send};
 use replicamq_proto::store::v1::{BodyType, Format, Header, Message};
 
 use super::destination::address;
@@ -81,7 +81,7 @@ impl Session {
     ) -> Result<(), Fault> {
         let body = std::mem::take(&mut frame.body);
         // ActiveMQ passes on a JMS sender's value, but never a STOMP sender's.
-        let keeps_user_id = self.config.keeps_user_id && !self.is_activemq();
+        let keeps_user_id = self.config.keeps_user_id && !self.selects(Difference::StompUserId);
         let (known, headers) = sort(frame, keeps_user_id)?;
         let Some(destination) = known.destination.filter(|name| !name.is_empty()) else {
             return Err(Fault::HeaderMissing {
@@ -90,7 +90,7 @@ impl Session {
                 cure: "write destination:/queue/NAME or destination:/topic/NAME",
             });
         };
-        let (id, duplicate_key, id_kind) = if self.is_activemq() {
+        let (id, duplicate_key, id_kind) = if self.selects(Difference::StompRepeatedSend) {
             ("", known.duplicate_key, IdKind::Assigned)
         } else {
             known.identity()
@@ -133,7 +133,7 @@ impl Session {
         value: Option<&str>,
     ) -> Result<bool, Fault> {
         match boolean(verb, name, value.unwrap_or_default()) {
-            Err(_) if self.is_activemq() => Ok(false),
+            Err(_) if self.selects(Difference::StompUnknownValue) => Ok(false),
             parsed => parsed,
         }
     }

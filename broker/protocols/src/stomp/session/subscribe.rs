@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use replicamq_core::{AcknowledgeMode, Address, Command, DestinationKind, Subscribe};
+use replicamq_core::{AcknowledgeMode, Address, Command, DestinationKind, Difference, Subscribe};
 
 use super::destination::address;
 use super::owed::Request;
@@ -88,7 +88,7 @@ impl Session {
             selector: selector(frame),
             priority: number(frame, "activemq.priority").unwrap_or(0),
             exclusive: flag(frame, "activemq.exclusive"),
-            keeps_aborted: self.is_activemq(),
+            keeps_aborted: self.selects(Difference::StompAbortedAck),
             receipt: self.owe(Request::Subscribe(subscription), frame.header("receipt")),
             ..Subscribe::plain(subscription, destination)
         })));
@@ -102,7 +102,13 @@ impl Session {
             // Clients carry these flags along, and ActiveMQ ignores them. Queues are durable anyway.
             Durable::ById(_) if is_to_queue || !has_owner => None,
             // ActiveMQ makes up a client id, so nobody can resume the subscription there either.
-            Durable::Named(_) if !is_to_queue && !has_owner && self.is_activemq() => None,
+            Durable::Named(_)
+                if !is_to_queue
+                    && !has_owner
+                    && self.selects(Difference::StompDurableWithoutClientId) =>
+            {
+                None
+            }
             durable => Some(durable.name()),
         }
     }
@@ -113,7 +119,7 @@ impl Session {
             Some("client") => Ok(AcknowledgeMode::Cumulative),
             Some("client-individual") => Ok(AcknowledgeMode::Individual),
             None | Some("auto" | "") => Ok(AcknowledgeMode::Auto),
-            Some(_) if self.is_activemq() => Ok(AcknowledgeMode::Auto),
+            Some(_) if self.selects(Difference::StompUnknownValue) => Ok(AcknowledgeMode::Auto),
             Some(other) => {
                 let expected = "auto, client or client-individual";
                 Err(invalid(frame.verb, "ack", other, expected))
@@ -147,7 +153,8 @@ impl Session {
             let subscription = self.subscriptions.get(id);
             subscription.is_some_and(|each| each.durable.is_some())
         };
-        let is_refused = self.is_activemq() && matches!(durable, Some(Durable::Named(_)));
+        let is_refused = self.selects(Difference::StompActiveUnsubscribe)
+            && matches!(durable, Some(Durable::Named(_)));
         let is_plain = found.is_some_and(|id| !is_durable(id));
         let durable = match durable {
             // SUBSCRIBE ignored the same headers.

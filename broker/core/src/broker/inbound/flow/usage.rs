@@ -3,6 +3,7 @@
 use super::Bound;
 use crate::api::admin::{Destination, Failure};
 use crate::broker::Broker;
+use crate::compatibility::Difference;
 use crate::policy::explain::{Effective, Limit};
 use crate::state::connection::flow::Place;
 use crate::state::transaction::Target;
@@ -10,7 +11,11 @@ use crate::state::transaction::Target;
 impl Broker {
     /// In ActiveMQ the temporary store is not a part of the message store.
     fn has_separate_temp(&self) -> bool {
-        self.limits.temp_bytes_max > 0 && self.limits.compatibility.is_activemq()
+        self.limits.temp_bytes_max > 0
+            && self
+                .limits
+                .compatibility
+                .selects(Difference::TemporaryStore)
     }
 
     /// The bytes that count against `store_bytes_max`.
@@ -24,7 +29,11 @@ impl Broker {
 
     /// The bytes that count against `temp_bytes_max`.
     pub(in crate::broker) fn temp_usage(&self) -> u64 {
-        if self.limits.compatibility.is_activemq() {
+        if self
+            .limits
+            .compatibility
+            .selects(Difference::TemporaryStore)
+        {
             self.flow.temp.bytes()
         } else {
             self.stored_bytes()
