@@ -208,6 +208,7 @@ impl Broker {
         self.finish_step(effects);
     }
 
+    /// Ends every event. It continues whatever the event may have unblocked.
     fn finish_step(&mut self, effects: &mut Vec<Effect>) {
         self.end_gathering(effects);
         self.wake_starved(effects);

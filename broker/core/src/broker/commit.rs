@@ -120,13 +120,7 @@ impl Broker {
         if !self.admin.operations.is_empty() {
             self.operate_on(effects);
         }
-        self.wake_starved(effects);
-        self.admit(effects);
-        self.continue_shares(effects);
-        self.answer_drained(effects);
-        self.forward_on(effects);
-        self.publish_advisories(effects);
-        self.flush_spills(effects);
+        self.finish_step(effects);
         self.collect_bodies_early();
     }
 
@@ -208,13 +202,7 @@ impl Broker {
         if !self.admin.operations.is_empty() {
             self.operate_on(effects);
         }
-        self.wake_starved(effects);
-        self.admit(effects);
-        self.continue_shares(effects);
-        self.answer_drained(effects);
-        self.forward_on(effects);
-        self.publish_advisories(effects);
-        self.flush_spills(effects);
+        self.finish_step(effects);
     }
 
     fn feed_loaded(

@@ -74,8 +74,7 @@ impl Broker {
         }
         self.outbox.urge();
         self.operate_on(effects);
-        self.wake_starved(effects);
-        self.admit(effects);
+        self.finish_step(effects);
     }
 
     /// Like `operate`, and names the administrator in the history of the removed messages.

@@ -67,11 +67,7 @@ impl Broker {
             }
         }
         self.evict_destinations();
-        self.wake_starved(effects);
-        self.admit(effects);
-        self.answer_drained(effects);
-        self.forward_on(effects);
-        self.publish_advisories(effects);
+        self.finish_step(effects);
     }
 
     fn begin_request(

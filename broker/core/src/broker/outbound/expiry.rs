@@ -34,7 +34,6 @@ impl Broker {
         self.end_doubts(effects);
         self.end_isolations(effects);
         self.end_spreading(effects);
-        self.end_gathering(effects);
         self.note_listened();
         self.release_on(effects);
         self.admin.imports.expire_uploads(now_ms);
@@ -45,10 +44,15 @@ impl Broker {
         self.network_tick(effects);
         self.spills_tick(effects);
         self.history_tick(effects);
-        let every_ms = self.limits.expiry_interval_ms;
-        if !is_due(self.expiry.next_ms, every_ms, now_ms) {
-            return;
+        if is_due(self.expiry.next_ms, self.limits.expiry_interval_ms, now_ms) {
+            self.run_periodic_checks(effects);
         }
+        self.finish_step(effects);
+    }
+
+    /// Runs once in each expiry interval.
+    fn run_periodic_checks(&mut self, effects: &mut Vec<Effect>) {
+        let (now_ms, every_ms) = (self.now_ms, self.limits.expiry_interval_ms);
         if self.expiry.next_ms == 0 {
             self.create_startup_destinations();
         }
@@ -72,7 +76,6 @@ impl Broker {
         self.abort_slow(effects);
         self.spans.end_abandoned(&self.clients, now_ms);
         self.clients.end_standstill(self.now_ms);
-        self.wake_starved(effects);
         self.forget_unused(effects);
         self.end_awaiting();
         self.tidy_network();
@@ -80,12 +83,6 @@ impl Broker {
         self.refuse_late(effects);
         self.review_results(effects);
         self.admit_to_memory(effects);
-        self.admit(effects);
-        self.continue_shares(effects);
-        self.answer_drained(effects);
-        self.forward_on(effects);
-        self.publish_advisories(effects);
-        self.flush_spills(effects);
     }
 
     /// What comes now was not delivered by an earlier master. So many records at a time: all together may be too much

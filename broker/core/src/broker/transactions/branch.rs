@@ -458,7 +458,7 @@ impl Broker {
         }
         self.await_release(connection, None);
         self.outbox.urge();
-        self.wake_starved(effects);
+        self.finish_step(effects);
     }
 
     fn decided(
