@@ -40,11 +40,20 @@ def test_amqp_rejects_the_send_on_every_kind_of_link(broker, name, kind):
         client.send(name, "the connection stays open")
 
 
-def test_an_amqp_transaction_with_the_send_cannot_commit(broker):
-    with Amqp(broker.amqp_url) as client:
+@pytest.mark.parametrize("kind", ["temporary-queue", "temporary-topic"])
+def test_an_amqp_transaction_commits_without_the_send_on_every_kind_of_link(broker, name, kind):
+    with Amqp(broker.amqp_url) as owner, Amqp(broker.amqp_url) as client:
+        inbox = owner.receiver(None, capabilities(kind), dynamic=True)
+        address = inbox.link.remote_source.address
+        early = client.sender(address)
+        owner.close(inbox.link)
         transaction = client.begin()
-        client.outcome(transaction.send(client.sender(deleted_queue(broker)), Message(body="late")))
-        assert client.discharge(transaction).remote_state == Delivery.REJECTED
+        for link in (early, client.sender(address), client.sender(None)):
+            client.outcome(transaction.send(link, Message(body="late", address=address)))
+            transaction.send(link, Message(body="pre-settled", address=address)).settle()
+        client.outcome(transaction.send(client.sender(name), Message(body="booked")))
+        assert client.discharge(transaction).remote_state == Delivery.ACCEPTED
+        assert client.receiver(name).consume() == ["booked"]
 
 
 def test_a_restarted_broker_does_not_wait_for_an_amqp_owner(start_broker):

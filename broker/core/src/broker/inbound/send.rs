@@ -68,7 +68,14 @@ impl Broker {
         self.check_retained(&send.message)?;
         let transaction = send.transaction;
         let Some(named) = self.route(connection, &send.message.destination)? else {
-            let safe = gone(&send.message, self.limits.compatibility)?;
+            let safe = match transaction {
+                // A refusal would fail the commit, and every retry would send the same reply again.
+                Some(id) => {
+                    self.transaction_with_room(connection, id, Weight::default())?;
+                    Safe::Now
+                }
+                None => gone(&send.message, self.limits.compatibility)?,
+            };
             self.count_discard(DiscardReason::TemporaryGone, &send.message);
             return Ok(SendOutcome::Done(safe));
         };
@@ -301,8 +308,8 @@ impl Broker {
     }
 }
 
-/// Answers a send to a temporary destination that does not exist. The send is refused unless that would
-/// close the sender's connection, as in MQTT 3 and by default in STOMP: the sender would repeat it for ever.
+/// Answers a send outside a transaction to a temporary destination that does not exist. It is refused unless
+/// that would close the sender's connection, as in MQTT 3 and by default in STOMP: the sender would repeat it for ever.
 fn gone(message: &Message, compatibility: Compatibility) -> Result<Safe, Refusal> {
     let view = MessageView::new(message);
     let is_refused = match view.format() {

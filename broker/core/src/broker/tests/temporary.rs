@@ -1,8 +1,10 @@
 //! Temporary queues and topics, by which one connection answers another.
 
+use replicamq_proto::store::v1::Format;
+
 use super::harness::*;
 use crate::api::address::DestinationKind;
-use crate::{Command, Delivery, Limits, Policies, Refusal, Settings, TransactionId};
+use crate::{Command, Compatibility, Delivery, Limits, Policies, Refusal, Settings, TransactionId};
 
 const OWN: &str = "/temp-queue/answers";
 
@@ -87,6 +89,36 @@ fn it_goes_with_its_connection_and_who_answers_then_does_no_wrong() {
     harness.deliveries.clear();
     harness.send(B, &to, "for the one before");
     assert!(harness.deliveries.is_empty() && harness.refusals.is_empty());
+}
+
+#[test]
+fn a_transaction_commits_without_its_reply_to_a_requester_that_has_left() {
+    for format in [Format::Amqp, Format::Openwire, Format::Stomp] {
+        for gone in ["temp-queue://ID:gone:1", "temp-topic://ID:gone:1"] {
+            let mut harness = Harness::connected(Limits {
+                compatibility: Compatibility::ActiveMq,
+                ..Limits::default()
+            });
+            harness.create(A, gone);
+            harness.delete(A, gone);
+            harness.begin(B, 1);
+            let send_in = |harness: &mut Harness, to: &str, transaction: u64| {
+                harness.send_with(B, message(to, "x"), |send| {
+                    send.message.format = format.into();
+                    send.transaction = Some(TransactionId(transaction));
+                })
+            };
+            send_in(&mut harness, "booked", 1);
+            let reply = send_in(&mut harness, gone, 1);
+            let commit = harness.commit_transaction(B, 1);
+            harness.run();
+            assert_eq!(harness.refusals, [], "{format:?} to {gone}");
+            assert!(harness.has_receipt(reply) && harness.has_receipt(commit));
+            assert_eq!(harness.depth("booked"), 1);
+            send_in(&mut harness, gone, 2);
+            assert_eq!(harness.refusals, [Refusal::TransactionUnknown]);
+        }
+    }
 }
 
 #[test]
