@@ -77,6 +77,10 @@ def test_a_reconnection_at_any_step_commits_all_or_nothing(tmp_path, fault, rele
     check(tmp_path, fault, client=release)
 
 
+def test_a_pool_that_never_pauses_commits_again_after_two_failures(tmp_path: Path) -> None:
+    check(tmp_path, "busy-pool")
+
+
 @pytest.mark.long
 def test_replayed_finished_branches_occupy_nothing(tmp_path):
     check(tmp_path, "finished-branches", "10050")

@@ -296,7 +296,10 @@ impl Session {
                 Ok(())
             }
             // One that waited for answers there writes its notes of them, too: ActiveMQ's does.
-            (_, Structure::Response(_)) => Ok(()),
+            (_, response @ Structure::Response(_)) => {
+                self.track_replay(&response, now_ms, &mut out.write);
+                Ok(())
+            }
             (Phase::Connected, command) => self.serve(command, now_ms, out),
             (_, command) => self.refuse_unconnected(&command, &mut out.write),
         }
@@ -304,9 +307,7 @@ impl Session {
 
     /// What a client wants of its connection.
     fn serve(&mut self, command: Structure, now_ms: u64, out: &mut Outputs) -> Result<(), Failure> {
-        if self.replay.hear(&command) {
-            self.end_replay(&mut out.write);
-        }
+        self.track_replay(&command, now_ms, &mut out.write);
         if self.intercept_branch_work(&command, out)? {
             return Ok(());
         }

@@ -25,6 +25,7 @@ public final class XaCases {
                 case "refused-send" -> refusedSend();
                 case "finished-branches" -> finishedBranches(Integer.parseInt(arguments[1]));
                 case "reused-xid" -> reusedXid();
+                case "busy-pool" -> BusyPool.run();
                 default -> atEachStep(arguments[0]);
             }
             System.out.println("done");

@@ -7,8 +7,10 @@
 //! to its commands.
 //!
 //! Of an XA branch the client replays only what followed its own last `start`, so no replayed branch is known to
-//! be complete. Nothing marks the end of a replay either. The client writes it without waiting for responses, so
-//! it ends with the first command that cannot be part of one, or with a silence.
+//! be complete. Nothing marks the end of a replay either, but new commands wait until it is written, and each
+//! transaction in it is one contiguous run that begins with its `start`. So the first command that does not fit
+//! this pattern proves that the replay has ended. Without such a proof, a silence ends it, because the client
+//! writes a replay without waiting for responses.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +19,7 @@ use bytes::BytesMut;
 use super::Session;
 use super::acknowledge::is_final;
 use super::exception::{Class, Exception};
-use super::transact::{BEGIN, COMMIT_ONE_PHASE};
+use super::transact::{BEGIN, COMMIT_ONE_PHASE, END};
 use crate::openwire::{ExceptionResponse, Message, ObjectId, Structure, TransactionId};
 use crate::session::Denied;
 
@@ -27,13 +29,20 @@ const TRANSACTIONS_MAX: usize = 10_000;
 /// Two silent intervals in a row end a replay. A single one could be a pause of the broker itself.
 const SILENT_INTERVAL_MS: u64 = 1_000;
 
+/// The idle time between the branches of a [`Series`] that counts as a silence.
+const SERIES_IDLE_MS: u64 = 2 * SILENT_INTERVAL_MS;
+
+/// How many branches of a [`Series`] release the deferred responses. A connection that only joins branches never
+/// sends the `rollback` that would end the replay, so further responses would only let more transactions fail.
+const EARLY_RELEASES_MAX: u32 = 2;
+
 /// Command ids wrap around, and are comparable only within this distance.
 const COMMAND_DISTANCE_MAX: u32 = 1 << 30;
 
 /// The session id of a `ConnectionConsumer`, whose messages any session may acknowledge.
 const CONNECTION_SESSION: i64 = -1;
 
-/// A response that waits for the end of the replay.
+/// A response that waits for another transaction, or for the end of the replay.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Verdict {
     Confirmed,
@@ -51,8 +60,49 @@ enum Consuming {
 
 #[derive(Debug, Clone, Copy)]
 struct Silence {
+    since_ms: u64,
     due_ms: u64,
     is_second_interval: bool,
+}
+
+/// The latest commands whose ids are consecutive. New work is numbered like this, whereas a replay comes in hash
+/// order and omits commands. A series that keeps pausing between its branches is therefore taken for new work.
+#[derive(Debug, Default)]
+struct Series {
+    last_command: i32,
+    follows_end: bool,
+    /// The number of transactions that began directly after an `end`.
+    starts: u32,
+    idle_ms: u64,
+}
+
+impl Series {
+    /// Adds a command that came after `idle_ms` without input, or begins a new series with it.
+    fn push(&mut self, command: &Structure, idle_ms: u64) {
+        let id = command.base().unwrap_or_default().command_id;
+        let operation = match command {
+            Structure::TransactionInfo(info) => Some(info.operation),
+            _ => None,
+        };
+        if id != self.last_command.wrapping_add(1) {
+            *self = Self::default();
+        } else if operation == Some(BEGIN) && self.follows_end {
+            self.starts = self.starts.saturating_add(1);
+            // One long gap could be a pause of the broker itself.
+            self.idle_ms += idle_ms.min(SILENT_INTERVAL_MS);
+        }
+        self.last_command = id;
+        self.follows_end = operation == Some(END);
+    }
+}
+
+/// What a command reveals about the replay.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Progress {
+    None,
+    /// Another transaction has begun. A command for an earlier one would now prove that the replay has ended.
+    NextTransaction,
+    Ended,
 }
 
 /// One that was perhaps begun before the break.
@@ -75,8 +125,11 @@ pub(super) struct Replay {
     checks_local: bool,
     transactions: BTreeMap<TransactionId, Repeated>,
     consuming: Consuming,
-    /// The highest command id of a `TransactionInfo` in the replay.
+    /// The highest command id of a `TransactionInfo` in the replay, until its end is proven.
     highest: Option<i32>,
+    /// The only transaction whose commands could still be replayed without a `start`.
+    run: Option<TransactionId>,
+    series: Series,
     silence: Option<Silence>,
     deferred: BTreeMap<i32, Verdict>,
     /// Why the restored login was refused.
@@ -102,6 +155,7 @@ impl Replay {
     pub(super) fn set_idle(&mut self, is_idle: bool, now_ms: u64) {
         if self.goes_on && is_idle {
             self.silence.get_or_insert(Silence {
+                since_ms: now_ms,
                 due_ms: now_ms.saturating_add(SILENT_INTERVAL_MS),
                 is_second_interval: false,
             });
@@ -123,8 +177,9 @@ impl Replay {
         std::mem::replace(&mut silence.is_second_interval, true)
     }
 
-    /// Delays a response until the replay has ended. Otherwise a busy application would never fall silent, and all
-    /// its branches would fail. Beyond the limit, the oldest request is dropped: it belongs to a finished branch.
+    /// Delays a response until another transaction begins or the replay ends. Otherwise a single busy thread would
+    /// neither fall silent nor prove the end, and all its branches would fail. Beyond the limit, the oldest request
+    /// is dropped: it belongs to a finished branch.
     pub(super) fn defer(&mut self, command: i32, verdict: Verdict) {
         self.deferred.insert(command, verdict);
         if self.deferred.len() > TRANSACTIONS_MAX {
@@ -144,19 +199,43 @@ impl Replay {
         }
     }
 
-    /// Accounts for a command of the client. Returns true if it ends the replay.
-    pub(super) fn hear(&mut self, command: &Structure) -> bool {
+    /// Accounts for a command of the client.
+    fn hear(&mut self, command: &Structure, now_ms: u64) -> Progress {
         if let Structure::TransactionInfo(info) = command {
             let is_branch = matches!(info.transaction_id, Some(TransactionId::Xa(_)));
             self.compare(info.base.command_id, is_branch && info.operation == BEGIN);
         }
         if !self.goes_on && !self.checks_local && self.transactions.is_empty() {
-            return false;
+            return Progress::None;
         }
-        self.silence = None;
+        let idle_since_ms = self.silence.take().map_or(now_ms, |it| it.since_ms);
+        self.series
+            .push(command, now_ms.saturating_sub(idle_since_ms));
+        let begins_another = matches!(command, Structure::TransactionInfo(info)
+            if info.operation == BEGIN && info.transaction_id != self.run);
+        let may_be_replayed = self.record(command);
+        if !may_be_replayed {
+            self.checks_local = false;
+            // Threads take their command ids before they write, so a lower id is no sign of a replay any more.
+            self.highest = None;
+        }
+        if !self.goes_on {
+            Progress::None
+        } else if !may_be_replayed || self.series.idle_ms >= SERIES_IDLE_MS {
+            Progress::Ended
+        } else if begins_another && self.series.starts <= EARLY_RELEASES_MAX {
+            Progress::NextTransaction
+        } else {
+            Progress::None
+        }
+    }
+
+    /// Records what a command restores. Returns whether it can be part of a replay.
+    fn record(&mut self, command: &Structure) -> bool {
         // Destinations, sessions and consumers are restored before any transaction.
         let is_before_transactions = self.highest.is_none();
-        let may_be_replayed = match command {
+        let run = self.run.take();
+        match command {
             Structure::SessionInfo(_) | Structure::DestinationInfo(_) => is_before_transactions,
             Structure::ConsumerInfo(info) => {
                 let session = info.consumer_id.as_ref().map(|id| id.session_id);
@@ -178,8 +257,13 @@ impl Replay {
                 if let Some(id) = &info.transaction_id {
                     self.count(id, None);
                 }
-                // The client reports an unanswered one-phase commit as in doubt instead of repeating it.
-                info.transaction_id.is_some() && info.operation != COMMIT_ONE_PHASE
+                self.run = match info.operation {
+                    BEGIN => info.transaction_id.clone(),
+                    // The client reports an unanswered one-phase commit as in doubt instead of repeating it.
+                    COMMIT_ONE_PHASE => None,
+                    _ => run.filter(|run| info.transaction_id.as_ref() == Some(run)),
+                };
+                self.run.is_some()
             }
             Structure::Message(Message {
                 transaction_id: Some(id),
@@ -187,7 +271,8 @@ impl Replay {
                 ..
             }) => {
                 self.count(id, producer_id.as_ref().map(|id| id.session_id));
-                true
+                self.run = run.filter(|run| run == id);
+                self.run.is_some()
             }
             Structure::MessageAck(ack) => {
                 if let Some(id) = ack.transaction_id.as_ref().filter(|_| is_final(ack)) {
@@ -195,10 +280,9 @@ impl Replay {
                 }
                 false
             }
+            // This includes a `Response`: the client writes its records of open requests after all transactions.
             _ => false,
-        };
-        self.checks_local &= may_be_replayed;
-        self.goes_on && !may_be_replayed
+        }
     }
 
     /// Tracks the highest id in the replay. A later `start` with a lower id shows that the replay had only stalled.
@@ -230,9 +314,22 @@ impl Replay {
 }
 
 impl Session {
+    /// Follows the replay through a command, before that command is processed.
+    pub(super) fn track_replay(&mut self, command: &Structure, now_ms: u64, write: &mut BytesMut) {
+        match self.replay.hear(command, now_ms) {
+            Progress::None => {}
+            Progress::NextTransaction => self.release_deferred(write),
+            Progress::Ended => self.end_replay(write),
+        }
+    }
+
     pub(super) fn end_replay(&mut self, write: &mut BytesMut) {
         self.replay.goes_on = false;
         self.replay.silence = None;
+        self.release_deferred(write);
+    }
+
+    fn release_deferred(&mut self, write: &mut BytesMut) {
         for (correlation_id, verdict) in std::mem::take(&mut self.replay.deferred) {
             match verdict {
                 Verdict::Confirmed => self.respond(Some(correlation_id), write),

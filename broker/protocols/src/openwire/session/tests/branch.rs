@@ -5,7 +5,9 @@ use replicamq_core::{BranchFault, XaStep};
 use super::replay::sent;
 use super::transact::{local, step};
 use super::*;
-use crate::openwire::session::transact::{BEGIN, COMMIT_ONE_PHASE, COMMIT_TWO_PHASE, END, PREPARE};
+use crate::openwire::session::transact::{
+    BEGIN, COMMIT_ONE_PHASE, COMMIT_TWO_PHASE, END, PREPARE, ROLLBACK,
+};
 use crate::openwire::{ConnectionControl, MessageAck, SessionInfo, TransactionId};
 
 fn xid(number: i32) -> Xid {
@@ -46,6 +48,18 @@ impl Talk {
         self.start(number * 10, number);
         self.says(sent(number * 10 + 1, branch(number)));
         self.says(step(number * 10 + 2, END, branch(number)));
+    }
+
+    /// The same with consecutive command ids, as on a connection that does nothing else.
+    fn work_in_series(&mut self, number: i32) {
+        self.start(number * 3, number);
+        self.says(sent(number * 3 + 1, branch(number)));
+        self.says(step(number * 3 + 2, END, branch(number)));
+    }
+
+    /// Whether the work since the last call has reached the core.
+    fn is_accepted(&mut self) -> bool {
+        self.core_answers(None).iter().any(|step| step == "send")
     }
 
     /// Answers the XA steps in place of the core, and returns the first word of each command.
@@ -153,6 +167,125 @@ fn a_stalled_replay_is_still_a_replay() {
         talk.work(1);
         assert_eq!(talk.core_answers(None), ["restart"]);
     }
+}
+
+#[test]
+fn the_next_branch_releases_a_deferred_end_whose_sequel_ends_the_replay() {
+    for operation in [ROLLBACK, PREPARE] {
+        let mut talk = reconnected();
+        talk.work_in_series(1);
+        assert_eq!(talk.gets(), [""; 0]);
+        talk.work_in_series(2);
+        talk.assert_fails(5, 101);
+        assert!(!talk.is_accepted());
+        talk.says(step(9, operation, branch(1)));
+        talk.assert_fails(8, 101);
+        talk.work(3);
+        assert!(talk.is_accepted());
+        talk.says(step(40, COMMIT_ONE_PHASE, branch(2)));
+        talk.assert_fails(40, 101);
+    }
+}
+
+/// Every order of three threads' `start`, send and `end`.
+#[test]
+fn only_branches_that_start_before_the_first_interleaved_command_are_lost() {
+    for code in 0..3_usize.pow(9) {
+        let order: Vec<usize> = (0..9).map(|at| code / 3_usize.pow(at) % 3).collect();
+        if (0..3).any(|thread| order.iter().filter(|it| **it == thread).count() != 3) {
+            continue;
+        }
+        let mut talk = reconnected();
+        let (mut steps, mut is_lost) = ([0; 3], [false; 3]);
+        let (mut latest, mut is_proven) = (0, false);
+        for (command, &thread) in (10..).zip(&order) {
+            let number = [1, 2, 3][thread];
+            match steps[thread] {
+                0 => {
+                    talk.start(command, number);
+                    (latest, is_lost[thread]) = (thread, !is_proven);
+                }
+                1 => _ = talk.says(sent(command, branch(number))),
+                _ => _ = talk.says(step(command, END, branch(number))),
+            }
+            is_proven |= thread != latest;
+            let is_stored = steps[thread] == 1 && !is_lost[thread];
+            assert_eq!(talk.is_accepted(), is_stored, "{order:?}");
+            steps[thread] += 1;
+        }
+        // Only the last `end` of an uninterleaved order still waits.
+        assert_eq!(talk.gets().len(), 2 + usize::from(is_proven), "{order:?}");
+    }
+}
+
+#[test]
+fn a_proven_end_is_final_although_threads_write_out_of_order() {
+    let proofs: [Structure; 3] = [
+        Response::default().into(),
+        sent(22, branch(5)).into(),
+        step(22, END, branch(5)).into(),
+    ];
+    for proof in proofs {
+        let mut talk = reconnected();
+        talk.start(20, 5);
+        talk.start(21, 6);
+        talk.says(proof);
+        assert!(!talk.is_accepted());
+        talk.work(1);
+        assert!(talk.is_accepted());
+    }
+}
+
+#[test]
+fn a_slow_replay_outlasts_any_fixed_time() {
+    let mut talk = reconnected();
+    // Pairs of neighbours, in an order that rises and falls.
+    for number in [1, 2, 8, 9, 4, 5, 20, 21, 30, 31, 12, 13] {
+        talk.tick(talk.now_ms + 1_500);
+        talk.work_in_series(number);
+        assert!(!talk.is_accepted(), "{number}");
+    }
+    talk.start(300, 100);
+    for command in 301..310 {
+        talk.tick(talk.now_ms + 1_500);
+        talk.says(sent(command, branch(100)));
+    }
+    // The first session has ended this branch, and the second one has completed it.
+    for (command, operation) in (310..).zip([END, END, PREPARE, COMMIT_TWO_PHASE]) {
+        talk.says(step(command, operation, branch(100)));
+    }
+    talk.work(200);
+    assert!(!talk.is_accepted());
+}
+
+/// The transaction manager completes these branches on another connection, so no command proves the end.
+#[test]
+fn a_connection_that_only_joins_branches_recovers_without_falling_silent() {
+    for (interval_ms, expected) in [(1_500, 2), (1_000, 2), (100, 20)] {
+        let mut talk = reconnected();
+        let lost = (1..100).take_while(|number| {
+            talk.tick(talk.now_ms + interval_ms);
+            talk.work_in_series(*number);
+            !talk.is_accepted()
+        });
+        assert_eq!(lost.count(), expected);
+        assert_eq!(talk.gets().len(), expected + 1);
+    }
+}
+
+#[test]
+fn threads_that_only_join_branches_cannot_keep_failing_in_turn() {
+    let mut talk = reconnected();
+    talk.work_in_series(1);
+    for (number, responses) in [(2, 1), (3, 1), (4, 0)] {
+        talk.work_in_series(number);
+        assert_eq!(talk.gets().len(), responses);
+    }
+    assert!(!talk.is_accepted());
+    talk.stay_silent();
+    assert_eq!(talk.gets().len(), 2);
+    talk.work_in_series(5);
+    assert!(talk.is_accepted());
 }
 
 #[test]
