@@ -288,9 +288,29 @@ def test_consumer_progresses_after_reconnecting_during_a_redelivery_delay(scenar
     worker.await_prefetched(3)
     worker.redeliver()
     assert worker.receive() == [0]
+    interruptions = worker.call("interruptions")
     worker.finish()
-    assert_nothing_lost(scenario, stays=True)
+    scenario.finish_everything()
+    assert worker.call("interruptions") == interruptions
+    assert_nothing_lost(scenario)
     assert sorted(numbers(worker.finished)) == [0, 1, 2]
+
+
+@queues_only
+@pytest.mark.matrix
+def test_client_without_a_redelivery_limit_is_disconnected_once_for_a_stale_copy(scenario: Scenario) -> None:
+    policy = ("maximumRedeliveries=-1", "initialRedeliveryDelay=10", "redeliveryDelay=10")
+    worker = scenario.start_worker("TRANSACTED", *(f"jms.redeliveryPolicy.{each}" for each in policy))
+    scenario.send()
+    worker.receive()
+    worker.abandon()
+    scenario.reconnect()
+    worker.await_prefetched(1)
+    worker.redeliver()
+    interruptions = int(worker.call("interruptions"))
+    scenario.finish_everything()
+    assert int(worker.call("interruptions")) == interruptions + 1
+    assert_nothing_lost(scenario)
 
 
 @pytest.mark.matrix

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::api::command::{Absent, Acknowledge, AcknowledgeMode, Disposition};
 use crate::api::effect::Effect;
-use crate::api::ids::{DeliveryId, SubscriptionId};
+use crate::api::ids::{DeliveryId, SubscriptionId, TransactionId};
 use crate::api::jms::{Details, Purpose};
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
@@ -22,7 +22,7 @@ use crate::state::entry::{Entry, Held};
 use crate::state::outbox::Safe;
 use crate::state::queue::feed::{Feed, Owner};
 use crate::state::queue::groups;
-use crate::state::transaction::{Acknowledged, Target};
+use crate::state::transaction::{Acknowledged, Target, Transaction};
 use crate::util::slab::Key;
 
 /// Why a message was refused, as it is kept with it.
@@ -37,20 +37,60 @@ impl Broker {
     ) -> Result<Safe, Refusal> {
         let key = self.subscription(connection, acknowledge.subscription);
         let key = key.inspect_err(|_| self.acknowledge_adopted(connection, acknowledge))?;
-        let safe = if let Absent::Jms(details) = &acknowledge.absent {
-            self.acknowledge_jms(key, acknowledge, details, effects)?
-        } else if self.is_counted_range(key, acknowledge) {
-            self.acknowledge_jms(key, acknowledge, &Details::default(), effects)?
-        } else {
-            self.check_not_taken(key, acknowledge)?;
-            let covered = self.covered(key, acknowledge)?;
-            match self.without_withheld(key, &covered) {
-                None => self.settle_ranges(key, acknowledge, [covered], effects)?,
-                Some(parts) => self.settle_ranges(key, acknowledge, parts, effects)?,
-            }
-        };
+        let safe = self.settle_named(key, acknowledge, effects);
+        if let (Err(Refusal::DeliveryUnknown), Some(id)) = (&safe, acknowledge.transaction) {
+            self.note_refused(key, id, acknowledge);
+        }
+        let safe = safe?;
         self.unblock(connection, effects);
         Ok(safe)
+    }
+
+    fn settle_named(
+        &mut self,
+        key: Key<Subscription>,
+        acknowledge: &Acknowledge,
+        effects: &mut Vec<Effect>,
+    ) -> Result<Safe, Refusal> {
+        if let Absent::Jms(details) = &acknowledge.absent {
+            return self.acknowledge_jms(key, acknowledge, details, effects);
+        }
+        if self.is_counted_range(key, acknowledge) {
+            return self.acknowledge_jms(key, acknowledge, &Details::default(), effects);
+        }
+        self.check_not_taken(key, acknowledge)?;
+        let covered = self.covered(key, acknowledge)?;
+        match self.without_withheld(key, &covered) {
+            None => self.settle_ranges(key, acknowledge, [covered], effects),
+            Some(parts) => self.settle_ranges(key, acknowledge, parts, effects),
+        }
+    }
+
+    /// Marks the deliveries of a transaction that fails because of a stale copy: see `ranges/refused.rs`.
+    fn note_refused(&mut self, key: Key<Subscription>, id: TransactionId, refused: &Acknowledge) {
+        let (claim, _) = self.match_ends(key, refused);
+        let own = &mut self.clients.subscriptions[key];
+        let connection = own.connection;
+        if matches!(refused.absent, Absent::Jms(_)) || own.ranges.is_some() {
+            let ends = claim.first.named().into_iter().chain(claim.last.named());
+            own.ranges.get_or_insert_default().refused.note(id, ends);
+        }
+        let behavior = self.clients.connections[connection].behavior;
+        let transaction = self.opened(connection, id).map(|it| &self.transactions[it]);
+        let is_first =
+            |it: &&Transaction| it.failed.is_none() && behavior.enforces_redelivery_limit;
+        for held in transaction
+            .filter(is_first)
+            .iter()
+            .flat_map(|it| &it.acknowledged)
+        {
+            if held.feed().is_some()
+                && let Some(consumer) = self.clients.subscriptions.get_mut(held.subscription)
+            {
+                let ranges = consumer.ranges.get_or_insert_default();
+                ranges.refused.note(id, [held.delivery]);
+            }
+        }
     }
 
     /// Whether it counts deliveries that could be redelivered, without naming their message ids.
@@ -130,12 +170,8 @@ impl Broker {
             ranges.note_local_redelivery(&claim, outstanding);
             return Ok(Safe::Now);
         } else if acknowledge.transaction.is_some() {
-            let first = acknowledge.first.unwrap_or(acknowledge.delivery);
-            match ranges.accept_in_transaction(&claim, held, outstanding, now_ms) {
-                Some(meant) => meant,
-                None if ranges.refuse(first) => return Err(Refusal::StaleCopies),
-                None => return Err(Refusal::DeliveryUnknown),
-            }
+            let meant = ranges.accept_in_transaction(&claim, held, outstanding, now_ms);
+            meant.ok_or(Refusal::DeliveryUnknown)?
         } else if is_accepted {
             ranges.accept(&claim, outstanding, now_ms)
         } else {
@@ -144,6 +180,9 @@ impl Broker {
             }
             ranges.give_up(&claim, outstanding, now_ms)
         };
+        if acknowledge.disposition == Disposition::Poisoned && details.purpose == Purpose::Settle {
+            self.redeliver_refused(key, &meant, effects);
+        }
         let each = meant.iter().map(|one| *one..=*one);
         let safe = self.settle_ranges(key, acknowledge, each, effects)?;
         if !is_accepted {

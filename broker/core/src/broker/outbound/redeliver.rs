@@ -10,6 +10,7 @@ use replicamq_proto::store::v1::Header;
 use super::parking::{self, Parking};
 use crate::api::command::Disposition;
 use crate::api::effect::{Delivery, Effect, LoadRequest};
+use crate::api::ids::DeliveryId;
 use crate::api::jms::KEEP_PRODUCER_ID;
 use crate::broker::boot::Failures;
 use crate::broker::boot::Parked;
@@ -132,15 +133,42 @@ impl Broker {
             }
             None => return,
         }
-        let connection = subscription.connection;
+        let withdrawn = ranges.withdraw(&subscription.outstanding);
+        self.redeliver_uncounted(key, withdrawn, effects);
+    }
+
+    /// Redelivers those of the poisoned deliveries whose count in the client was raised by the broker's refusals.
+    pub(super) fn redeliver_refused(
+        &mut self,
+        key: Key<Subscription>,
+        poisoned: &[DeliveryId],
+        effects: &mut Vec<Effect>,
+    ) {
+        let ranges = self.clients.subscriptions[key].ranges.as_ref();
+        let mut refused = poisoned.to_vec();
+        refused.retain(|delivery| ranges.is_some_and(|it| it.refused.includes(*delivery)));
+        if !refused.is_empty() {
+            self.redeliver_uncounted(key, refused, effects);
+        }
+    }
+
+    fn redeliver_uncounted(
+        &mut self,
+        key: Key<Subscription>,
+        deliveries: Vec<DeliveryId>,
+        effects: &mut Vec<Effect>,
+    ) {
+        let connection = self.clients.subscriptions[key].connection;
         let mut feeds = BTreeSet::new();
-        for delivery in ranges.withdraw(&subscription.outstanding) {
+        for delivery in deliveries {
             let taken = self
                 .clients
                 .take_back(key, &(delivery..=delivery), &mut self.memory);
-            let (_, mut entry) = taken.expect("it was outstanding");
             // A topic's copy is never delivered twice.
-            if let source @ Source::Feed(feed) = self.clients.subscriptions[key].source_of(&entry) {
+            if let Some((_, mut entry)) = taken
+                && let source @ Source::Feed(feed) =
+                    self.clients.subscriptions[key].source_of(&entry)
+            {
                 entry.uncount();
                 self.give_back(source, key, entry);
                 feeds.insert(feed);

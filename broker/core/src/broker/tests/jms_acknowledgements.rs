@@ -84,20 +84,77 @@ fn old_copies_remove_only_their_own_redeliveries_and_only_if_the_client_discards
 }
 
 #[test]
-fn a_stale_range_fails_its_transaction_and_a_repetition_is_reported() {
+fn a_stale_range_fails_its_transaction_every_time() {
     let (mut harness, old) = prefetched(Limits::default(), 5);
     harness.step(D, Command::Disconnect);
     consume(&mut harness, "ID:d");
-    for (number, refusal) in [(1, Refusal::DeliveryUnknown), (2, Refusal::StaleCopies)] {
+    for number in 1..=2 {
         harness.begin(D, number);
         acknowledge(&mut harness, &[&old[0], &old[2], &old[4]], |it, _| {
             it.transaction = Some(TransactionId(number));
         });
         harness.commit_transaction(D, number);
         harness.run();
-        assert_eq!(std::mem::take(&mut harness.refusals), vec![refusal; 2]);
+        let refusals = std::mem::take(&mut harness.refusals);
+        assert_eq!(refusals, vec![Refusal::DeliveryUnknown; 2]);
         assert_eq!(harness.depth("q"), 5);
     }
+}
+
+/// Acknowledges each of the batches in a transaction that then rolls back.
+fn roll_back(harness: &mut Harness, number: u64, batches: &[&[&Delivery]]) {
+    harness.begin(D, number);
+    for batch in batches {
+        acknowledge(harness, batch, |it, _| {
+            it.transaction = Some(TransactionId(number));
+        });
+    }
+    harness.abort(D, number);
+    harness.run();
+    harness.refusals.clear();
+}
+
+fn poison(harness: &mut Harness, batch: &[&Delivery]) {
+    acknowledge(harness, batch, |it, _| {
+        it.disposition = Disposition::Poisoned
+    });
+}
+
+#[test]
+fn a_message_that_shared_refused_transactions_is_dead_lettered_only_for_its_own_failures() {
+    for is_stale_first in [false, true] {
+        let (mut harness, old) = prefetched(Limits::default(), 1);
+        harness.step(D, Command::Disconnect);
+        consume(&mut harness, "ID:d");
+        harness.subscribe_with(D, 2, "other", |subscribe| subscribe.keeps_aborted = true);
+        harness.send(A, "other", "sound");
+        harness.run();
+        let sound = harness.delivered();
+        let mut batches: [&[&Delivery]; 2] = [&[&sound[0]], &[&old[0]]];
+        batches.rotate_left(is_stale_first.into());
+        roll_back(&mut harness, 1, &batches);
+        poison(&mut harness, &[&sound[0]]);
+        let again = harness.delivered();
+        assert_eq!((again.len(), again[0].redeliveries), (1, 1));
+
+        roll_back(&mut harness, 2, &[&[&again[0]]]);
+        poison(&mut harness, &[&again[0]]);
+        assert_eq!(
+            (harness.depth("other"), harness.depth("ActiveMQ.DLQ")),
+            (0, 1)
+        );
+    }
+}
+
+#[test]
+fn giving_up_a_refused_batch_leaves_a_reordering_client_its_other_copies() {
+    let (mut harness, old) = prefetched(Limits::default(), 5);
+    harness.step(D, Command::Disconnect);
+    let new = consume(&mut harness, "ID:d");
+    roll_back(&mut harness, 1, &[&[&old[0]], &[&new[2]], &[&new[4]]]);
+    poison(&mut harness, &[&old[0], &new[2], &new[4]]);
+    assert_eq!(harness.bodies(), ["2", "4"]);
+    assert_eq!(harness.depth("q"), 5);
 }
 
 #[test]

@@ -18,10 +18,13 @@
 //! Deliveries that were counted but not identified stay outstanding without using credit. Later counts
 //! usually identify them. Otherwise they are redelivered, after [`DOUBT_MS`] or beyond [`DOUBTS_MAX`].
 
-use std::collections::{BTreeMap, BTreeSet};
+mod refused;
+
+use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::ops::RangeInclusive;
 
+use self::refused::Refused;
 use crate::api::ids::DeliveryId;
 use crate::api::jms::Traits;
 use crate::message::priority::{LEVELS, level};
@@ -32,9 +35,6 @@ pub(crate) const DOUBT_MS: u64 = 30_000;
 
 /// How many unidentified deliveries a consumer may have.
 pub(crate) const DOUBTS_MAX: usize = 10_000;
-
-/// More refusals than this are treated like a repeated one.
-const REFUSALS_MAX: usize = 256;
 
 type Outstanding = BTreeMap<DeliveryId, Entry>;
 
@@ -133,8 +133,7 @@ pub(crate) struct Ranges {
     shuffled_to: Option<DeliveryId>,
     /// The least urgent level among the withdrawn deliveries that the client may still hold and count.
     withdrawn_level: Option<usize>,
-    /// The first ends of refused acknowledgements.
-    refused: BTreeSet<DeliveryId>,
+    pub(crate) refused: Refused,
     sorts_by_priority: bool,
     /// It acknowledges ranges in transactions, so it does not reorder.
     is_transacted: bool,
@@ -371,11 +370,6 @@ impl Ranges {
         Some(meant)
     }
 
-    /// Records a refusal. True if the client has repeated a refused acknowledgement, as it does with stale copies.
-    pub(crate) fn refuse(&mut self, first: DeliveryId) -> bool {
-        self.refused.len() >= REFUSALS_MAX || !self.refused.insert(first)
-    }
-
     /// The deliveries that a client certainly means when it gives up a range. It has dropped the others
     /// too, so [`withdraw`](Self::withdraw) is due at once.
     pub(crate) fn give_up(
@@ -384,9 +378,16 @@ impl Ranges {
         outstanding: &Outstanding,
         now_ms: u64,
     ) -> Vec<DeliveryId> {
-        let was_refused = !std::mem::take(&mut self.refused).is_empty();
+        let was_refused = self.refused.take_recent();
         if let Some(ends) = claim.exact() {
             return ends;
+        }
+        // Withdrawing a whole range from a client that reorders would make its other copies stale.
+        if !self.is_transacted
+            && let Some(mut batch) = self.refused.take_batch(claim)
+        {
+            batch.retain(|delivery| outstanding.contains_key(delivery));
+            return batch;
         }
         let meant = match claim.fitting_range(outstanding) {
             Some(range) if self.is_transacted => keys(outstanding.range(range)),

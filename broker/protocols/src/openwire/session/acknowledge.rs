@@ -106,7 +106,27 @@ impl Session {
         if purpose == Purpose::Duplicate && !is_stale {
             self.repeat_pull(subscription, &mut out.commands);
         }
+        self.track_retries(subscription, ack, if is_one { last } else { first });
+        out.commands.append(&mut self.later);
         Ok(())
+    }
+
+    /// Follows the copies that a `failover:` client retries after a rollback. `first` begins the acknowledgement.
+    fn track_retries(&mut self, subscription: SubscriptionId, ack: &MessageAck, first: DeliveryId) {
+        let consumer = self.consumers.get_mut(subscription);
+        let Some(consumer) = consumer.filter(|_| self.redelivery.is_fault_tolerant) else {
+            return;
+        };
+        match (ack.ack_type, &ack.transaction_id) {
+            (STANDARD | INDIVIDUAL, Some(id)) => {
+                if let Some(number) = self.transactions.get(id) {
+                    consumer.retries.acknowledge(id, number, first);
+                }
+            }
+            (POISON | EXPIRED, _) => consumer.retries.give_up(first, ack.message_count > 1),
+            _ => return,
+        }
+        self.reset_if_retried();
     }
 
     /// The command that fails the acknowledgement's transaction, if the client may have skipped a redelivery.

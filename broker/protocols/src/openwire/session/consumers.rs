@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use replicamq_core::{Command, DeliveryId, Receipt, SubscriptionId};
 
+use super::redelivery::Retries;
 use super::rollback::RollbackCheck;
 use crate::openwire::ConsumerId;
 
@@ -26,6 +27,7 @@ pub(super) struct Consumer {
     pub(super) first: Option<DeliveryId>,
     pub(super) kind: Kind,
     pub(super) rollback: RollbackCheck,
+    pub(super) retries: Retries,
     /// If it gets copies of what is published to a topic.
     copies: Option<Copies>,
 }
@@ -96,6 +98,12 @@ impl Consumers {
         self.by_id.get_mut(&id)
     }
 
+    pub(super) fn retries(&mut self) -> impl Iterator<Item = &mut Retries> {
+        self.by_id
+            .values_mut()
+            .map(|consumer| &mut consumer.retries)
+    }
+
     /// Records an expiry for all consumers of a session, because they share its transaction.
     pub(super) fn note_expiry(&mut self, session: i64) {
         for (_, id) in self
@@ -131,6 +139,7 @@ impl Consumers {
             first: None,
             kind,
             rollback: RollbackCheck::default(),
+            retries: Retries::default(),
             copies,
         };
         self.by_id.insert(subscription, consumer);

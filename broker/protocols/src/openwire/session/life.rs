@@ -41,7 +41,7 @@ impl Session {
             earliest(due),
             self.bridge_due_ms(),
             self.close_due_ms,
-            replay_due_ms,
+            earliest([replay_due_ms, self.reset_due_ms()]),
         ])
     }
 
@@ -100,6 +100,7 @@ impl Session {
             self.fail(Fault::ConnectTimeout { limit_ms }, write);
             return;
         }
+        self.reset_if_due(now_ms);
         if self.intake.is_read() && self.replay.tick(now_ms) {
             self.end_replay(write);
         }

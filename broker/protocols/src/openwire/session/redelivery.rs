@@ -3,11 +3,15 @@
 //! The client rejects a message whose producer id and sequence it has seen, even if the application never
 //! finished it. So redeliveries get a producer id of their own, while the text of the message id stays the same.
 
-use bytes::BytesMut;
-use replicamq_core::{Command, Delivery, DeliveryId, Effect, Receipt, Refusal, Seen, jms};
+mod stale;
 
+use bytes::BytesMut;
+use replicamq_core::{Delivery, Effect, jms};
+
+use self::stale::Reset;
+pub(super) use self::stale::Retries;
+use super::Session;
 use super::failover::java_version;
-use super::{Answer, Fault, Phase, Session};
 use crate::openwire::ids::{Parts, Producer};
 use crate::openwire::{ConnectionInfo, MessageAck, MessageId, WireFormatInfo};
 
@@ -20,23 +24,19 @@ const DUPLICATE_CAUSES: [&str; 2] = ["Suppressing duplicate delivery", "Duplicat
 /// The first wire version in which a message id has a text of its own.
 const TEXT_VIEW_SINCE: u8 = 10;
 
-/// A socket is not reset before it has this age, so that the client's other sessions make progress.
-const RESET_AFTER_MS: u64 = 1_000;
-
 /// The state of one socket.
 #[derive(Debug, Default)]
 pub(super) struct Redelivery {
     version: u8,
     /// Other clients build the application's message id from the producer id.
     pub(super) is_java: bool,
-    is_fault_tolerant: bool,
+    pub(super) is_fault_tolerant: bool,
     has_rejected: bool,
     pub(super) traits: jms::Traits,
     /// The session and value of the producer id. There is one, because the client remembers only 64 producers.
     producer: Option<(i64, i64)>,
     sequence: i64,
-    /// The socket closes when the core has answered with this.
-    reset: Option<Receipt>,
+    reset: Reset,
 }
 
 impl Redelivery {
@@ -53,7 +53,7 @@ impl Redelivery {
     }
 
     pub(super) fn is_resetting(&self) -> bool {
-        self.reset.is_some()
+        matches!(self.reset, Reset::Flushing(_))
     }
 
     /// Whether a redelivery of this message gets the socket's own producer id.
@@ -128,50 +128,8 @@ pub(super) fn has_replaced_producer(id: &MessageId) -> bool {
 }
 
 impl Session {
-    /// Resets the socket of a client that keeps acknowledging stale copies. Returns whether that has handled the effect.
-    ///
-    /// The client drops the copies of a transaction only if the connection breaks during it, so its commit
-    /// must stay unanswered. Commands that succeed are still answered, or they would be in doubt.
-    pub(super) fn reset_on(&mut self, effect: &Effect, now_ms: u64, write: &mut BytesMut) -> bool {
-        match (self.redelivery.reset, effect) {
-            (Some(last), Effect::Receipt { receipt, .. }) if *receipt == last => {
-                self.end(Fault::StaleCopies);
-            }
-            (Some(_), Effect::Refused { .. }) => {}
-            (
-                None,
-                Effect::Refused {
-                    receipt,
-                    refusal: Refusal::StaleCopies,
-                    ..
-                },
-            ) => {
-                let may_reset = self.redelivery.is_fault_tolerant
-                    && self.phase == Phase::Connected
-                    && now_ms >= self.opened_ms.saturating_add(RESET_AFTER_MS);
-                if may_reset {
-                    self.begin_reset();
-                } else {
-                    self.refused(*receipt, &Refusal::DeliveryUnknown, write);
-                }
-            }
-            _ => return false,
-        }
-        true
-    }
-
-    fn begin_reset(&mut self) {
-        for subscription in self.consumers.all() {
-            self.consumers.remove(subscription);
-            self.later.push(Command::Unsubscribe {
-                subscription,
-                // The deliveries are marked as redelivered, but none has failed.
-                seen: Some(Seen::UpToOfSeveral(DeliveryId(u64::MAX))),
-                receipt: None,
-            });
-        }
-        let receipt = self.owed.push(Answer::Done(None));
-        self.later.push(Command::Flush { receipt });
-        self.redelivery.reset = Some(receipt);
+    /// Returns whether the reset of a socket with stale copies has handled the effect.
+    pub(super) fn reset_on(&mut self, effect: &Effect, now_ms: u64, _: &mut BytesMut) -> bool {
+        self.withholds(effect, now_ms)
     }
 }

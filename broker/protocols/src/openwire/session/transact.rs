@@ -34,6 +34,9 @@ impl Session {
             let field = "TransactionInfo.transactionId";
             Exception::new(Class::Jms, Fault::Missing { field }.to_string())
         })?;
+        if info.operation == ROLLBACK && self.defers_rollback(&id) {
+            return Ok(());
+        }
         match (info.operation, id) {
             (operation, TransactionId::Xa(id)) => self.branch(operation, id, info.base, out),
             (BEGIN, id) if self.transactions.get(&id).is_some() => {

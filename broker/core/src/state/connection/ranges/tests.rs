@@ -187,22 +187,6 @@ fn a_batch_that_the_broker_refused_is_not_dead_lettered() {
 }
 
 #[test]
-fn a_repeated_refusal_is_recognized_among_others() {
-    let mut ranges = Ranges::default();
-    let repeated = [7, 8, 7].map(|first| ranges.refuse(DeliveryId(first)));
-    assert_eq!(repeated, [false, false, true]);
-}
-
-#[test]
-fn a_refusal_beyond_those_remembered_counts_as_repeated() {
-    let mut ranges = Ranges::default();
-    assert_eq!(
-        (0..1_000).position(|it| ranges.refuse(DeliveryId(it))),
-        Some(256)
-    );
-}
-
-#[test]
 fn a_failed_batch_in_priority_order_still_yields_dead_letters() {
     let mut consumer = Consumer::new(CURRENT, &[4, 4, 9, 4]);
     consumer.commit(&[4]);

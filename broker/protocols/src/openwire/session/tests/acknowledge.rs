@@ -206,26 +206,3 @@ fn only_a_java_client_gets_a_rejected_duplicate_under_another_producer() {
         assert!(reject_as_duplicate(&mut talk, &again, class).keeps_producer_id);
     }
 }
-
-#[test]
-fn only_an_established_failover_socket_is_reset_for_stale_copies() {
-    for (fault_tolerant, age_ms, is_reset) in [
-        (true, 1_000, true),
-        (true, 999, false),
-        (false, 1_000, false),
-    ] {
-        let mut talk = Talk::fresh().greeted(offer());
-        talk.says(ConnectionInfo {
-            fault_tolerant,
-            ..introduction(None)
-        });
-        talk.receipt(0);
-        talk.gets();
-        talk.now_ms += age_ms;
-        talk.refused(None, Refusal::StaleCopies);
-        assert_eq!(talk.receive() == Flow::Wait, is_reset);
-        talk.receipt(1);
-        assert_eq!(talk.session.is_closing(), is_reset);
-        assert_eq!(talk.gets(), [""; 0]);
-    }
-}
