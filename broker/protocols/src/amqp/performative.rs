@@ -30,6 +30,8 @@ pub(super) struct Open<'a> {
     pub(super) channel_max: u16,
     pub(super) idle_timeout_ms: u32,
     pub(super) desired: Symbols<'a>,
+    /// The connection property `product`, which names the client library.
+    pub(super) product: Option<&'a str>,
 }
 
 impl<'a> Open<'a> {
@@ -40,8 +42,14 @@ impl<'a> Open<'a> {
             channel_max: fields.number()?.unwrap_or(u16::MAX),
             idle_timeout_ms: fields.number()?.unwrap_or(0),
             desired: fields.skip(3)?.symbols()?,
+            product: fields.map().ok().and_then(|it| it.get("product")?.text()),
         })
     }
+}
+
+/// Whether the fields of an `end` or `close` report no error.
+pub(super) fn is_orderly(mut fields: Fields<'_>) -> bool {
+    matches!(fields.composite(), Ok(None))
 }
 
 #[derive(Debug)]

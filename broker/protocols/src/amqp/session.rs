@@ -256,11 +256,11 @@ impl Session {
             (Phase::Opening, _) => illegal("the first frame must be open"),
             (_, descriptor::OPEN) => illegal("the connection is already open"),
             (_, descriptor::CLOSE) => {
-                self.close();
+                self.close(performative::is_orderly(fields));
                 Ok(())
             }
             (_, descriptor::BEGIN) => self.begin(number, &Begin::decode(fields)?, write),
-            (_, descriptor::END) => self.end(number),
+            (_, descriptor::END) => self.end(number, performative::is_orderly(fields)),
             (_, descriptor::ATTACH..=descriptor::DETACH) if self.channel(number)?.is_ending => {
                 Ok(())
             }

@@ -251,12 +251,12 @@ impl Session {
         Ok(())
     }
 
-    pub(super) fn end(&mut self, number: u16) -> Result<(), Failure> {
+    pub(super) fn end(&mut self, number: u16, is_orderly: bool) -> Result<(), Failure> {
         if self.channel(number)?.is_ending {
             self.channels.remove(&number);
             return Ok(());
         }
-        self.remove_links(number);
+        self.remove_links(number, is_orderly);
         if self.intake.is_waiting() {
             self.withdraw(|sent| sent.channel == number);
         }
@@ -274,7 +274,7 @@ impl Session {
 
     pub(super) fn fail_channel(&mut self, number: u16, error: &Error, write: &mut BytesMut) {
         self.log(error);
-        self.remove_links(number);
+        self.remove_links(number, false);
         self.flush_confirmed(write);
         frame::put(write, number, descriptor::END, |fields| error.put(fields));
         if let Some(channel) = self.channels.get_mut(&number) {

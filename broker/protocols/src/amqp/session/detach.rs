@@ -133,7 +133,8 @@ impl Session {
         });
     }
 
-    pub(super) fn remove_links(&mut self, number: u16) {
+    /// Ends the links of a session. `is_orderly`: the client asked for that, and reported no error.
+    pub(super) fn remove_links(&mut self, number: u16, is_orderly: bool) {
         let Some(channel) = self.channels.get_mut(&number) else {
             return;
         };
@@ -142,6 +143,10 @@ impl Session {
         let handles = std::mem::take(&mut channel.handles);
         self.handles -= handles.len();
         for link in handles.into_values() {
+            // One link at a time, because the rollback of a coordinator reads the other links' default outcomes.
+            if is_orderly && self.client.settles_before_closing {
+                self.release_prefetched(link);
+            }
             self.remove_link(link);
         }
     }

@@ -18,6 +18,9 @@ pub(super) const CHANNEL_MAX: u16 = 32_767;
 /// A client cannot ask for heartbeats more often than this timeout needs.
 const IDLE_TIMEOUT_MS_MIN: u32 = 100;
 
+/// The `product` that Qpid JMS announces.
+const QPID_JMS: &str = "QpidJMS";
+
 pub(super) const DELAYED_DELIVERY: &str = "DELAYED_DELIVERY";
 const SOLE_CONNECTION: &str = "sole-connection-for-container";
 const CAPABILITIES: [&str; 4] = [
@@ -36,6 +39,8 @@ pub(super) struct Client {
     idle_timeout_ms: u32,
     /// No other connection may have its container id.
     is_sole: bool,
+    /// Before it ends a session or the connection, it settles every message that its application has seen.
+    pub(super) settles_before_closing: bool,
     /// It has sent `close`, and only its blocked sends are left.
     pub(super) is_lingering: bool,
 }
@@ -62,6 +67,7 @@ impl Session {
             channel_max: open.channel_max.min(CHANNEL_MAX),
             idle_timeout_ms: open.idle_timeout_ms,
             is_sole: open.desired.contains(SOLE_CONNECTION),
+            settles_before_closing: open.product == Some(QPID_JMS),
             is_lingering: false,
         };
         if self.user.is_none() {
@@ -134,10 +140,10 @@ impl Session {
     }
 
     /// The client closes. Its sends that are blocked and unsettled are rejected; pre-settled ones are awaited.
-    pub(super) fn close(&mut self) {
+    pub(super) fn close(&mut self, is_orderly: bool) {
         let channels: Vec<u16> = self.channels.keys().copied().collect();
         for number in channels {
-            self.remove_links(number);
+            self.remove_links(number, is_orderly);
         }
         self.withdraw(|_| true);
         self.phase = Phase::Leaving;

@@ -168,6 +168,47 @@ fn the_default_outcome_applies_to_a_bare_settlement_and_at_detach() {
 }
 
 #[test]
+fn an_orderly_close_of_qpid_jms_counts_only_what_its_application_saw() {
+    let receiver = r#"attach["l" 3 true _ _ source["q" _ _ _ _ _ _ _ modified[true]] target[]]"#;
+    let failed = "disposition[true 0 _ true modified[true]]";
+    let in_transaction = "transfer[2 2 #0] value declare[]\ndisposition[true 0 _ true in-transaction[#4 accepted[]]]";
+    for (product, settlement, ending, expected) in [
+        ("QpidJMS", failed, "end[]", ["a1", "b0"]),
+        ("QpidJMS", failed, "close[]", ["a1", "b0"]),
+        ("QpidJMS", in_transaction, "end[]", ["a1", "b0"]),
+        (
+            "QpidJMS",
+            "",
+            "end[error[:amqp:internal-error]]",
+            ["a1", "b1"],
+        ),
+        (
+            "QpidJMS",
+            "",
+            "close[error[:amqp:internal-error]]",
+            ["a1", "b1"],
+        ),
+        ("QpidJMS", "", "", ["a1", "b1"]),
+        ("another", "", "end[]", ["a1", "b1"]),
+    ] {
+        let mut rig = rig();
+        rig.send(HEADER);
+        rig.say(&format!(
+            "open[\"c\" _ _ _ _ _ _ _ _ {{:product \"{product}\"}}]\nbegin[_ 0 99 99]\n{SENDER}\n{COORDINATOR}\n{receiver}"
+        ));
+        rig.fill(&["a", "b"]);
+        rig.say("flow[0 99 0 9 3 0 9]");
+        // The broker sends a failed message to the same link again before the client ends it.
+        rig.say(settlement);
+        rig.say(ending);
+        rig.reconnect();
+        rig.payloads.clear();
+        let mut rig = rig.begun(&[RECEIVER, "flow[0 99 0 9 1 0 9]"]);
+        assert_eq!(rig.bodies(), expected, "{product}: {settlement} {ending}");
+    }
+}
+
+#[test]
 fn adjacent_dispositions_share_an_acknowledgement_and_gaps_stay_unsettled() {
     let mut rig = rig().begun(&[SENDER, RECEIVER]);
     rig.fill(&["a", "b", "c", "d", "e"]);
