@@ -156,7 +156,7 @@ pub struct Limits {
     pub schedule_page_messages: usize,
     /// The same in bytes.
     pub schedule_page_bytes: usize,
-    /// Scheduled messages that are shown to who asks for them.
+    /// Scheduled messages that a listing reads at a time.
     pub schedule_browse_messages: usize,
     /// Such questions, and removals, that wait for their turn.
     pub schedule_errands_max: usize,

@@ -4,11 +4,13 @@
 //! One read at a time is made of them, and none before everything that was taken out is committed.
 //! So what is read is there, and nothing is delivered twice.
 
+pub(crate) mod listing;
 pub(crate) mod overdue;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use self::listing::Listing;
 use self::overdue::Overdue;
 use crate::api::audit::Actor;
 use crate::api::ids::Receipt;
@@ -53,6 +55,8 @@ pub(crate) struct Errand {
     pub(crate) rights: Option<Arc<Rights>>,
     /// The jobs that it has listed or removed so far.
     pub(crate) count: u64,
+    /// Used only by [`ErrandKind::Browse`].
+    pub(crate) listing: Listing,
 }
 
 /// The party that is answered when an errand ends.
@@ -168,9 +172,10 @@ impl Agenda {
         if self.taken_by > committed {
             return None;
         }
+        self.overtake_paused_listing(now_ms);
         let errand = self.errands.front();
         let errand = errand
-            .filter(|errand| errand.after <= committed)
+            .filter(|errand| errand.after <= committed && !errand.listing.is_paused(now_ms))
             .map(|_| Reading::Errand);
         let delivery = match self.next_ms {
             None => Some(Reading::Next),
@@ -215,6 +220,23 @@ impl Agenda {
             self.last_delivery = self.last;
         }
         self.reading
+    }
+
+    /// The consumer of a listing may cancel a job, and consume nothing more until that is confirmed.
+    fn overtake_paused_listing(&mut self, now_ms: u64) {
+        if let (Some(first), Some(second)) = (self.errands.front(), self.errands.get(1))
+            && first.listing.is_paused(now_ms)
+            && matches!(second.kind, ErrandKind::Remove(_))
+        {
+            self.errands.swap(0, 1);
+        }
+    }
+
+    /// Tells the listings in progress that a job has a new due time.
+    pub(crate) fn job_moved(&mut self, from: Place, to: Place) {
+        for errand in &mut self.errands {
+            errand.listing.job_moved(errand.from, from, to);
+        }
     }
 
     pub(crate) fn is_reading(&self) -> bool {

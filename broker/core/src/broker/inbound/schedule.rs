@@ -290,6 +290,10 @@ impl Broker {
             Reading::Next => {
                 let first = read(pairs).next();
                 self.agenda.found(first.map(|(place, ..)| place.due_ms));
+                // No commit follows that would start the next page of a request.
+                if !self.agenda.errands.is_empty() {
+                    self.attend(effects);
+                }
             }
             Reading::Errand => {
                 self.errand_loaded(pairs, more, effects);
@@ -372,6 +376,7 @@ impl Broker {
                 && let Some(due_ms) = next_after(self.now_ms).filter(|it| *it < place.due_ms)
             {
                 self.take_job(place, bytes);
+                self.agenda.job_moved(place, Place { due_ms, ..place });
                 self.put_job(Place { due_ms, ..place }, &record);
             }
         }
@@ -428,6 +433,7 @@ impl Broker {
         if let Some(next) = next {
             record.left = next.left.into();
             let due_ms = next.at_ms;
+            self.agenda.job_moved(place, Place { due_ms, ..place });
             self.put_job(Place { due_ms, ..place }, &record);
         }
         true

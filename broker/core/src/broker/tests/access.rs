@@ -363,7 +363,7 @@ fn scheduler_management_sees_and_removes_only_the_users_jobs() {
         (bodies, header(&first, "scheduledJobId").unwrap().to_owned())
     };
     let (bodies, own) = list(&mut harness, A, "/temp-queue/r");
-    assert_eq!(bodies, ["own", "own"]);
+    assert_eq!(bodies, ["own", "own", "own"]);
     let (_, secret) = list(&mut harness, ROOT, "/temp-queue/r");
     for job in [&secret, &own] {
         harness.request(A, SCHEDULER, &[(ACTION, "REMOVE"), ("scheduledJobId", job)]);

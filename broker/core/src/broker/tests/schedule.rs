@@ -446,3 +446,100 @@ fn a_queue_of_that_name_takes_the_same_requests() {
     }
     assert_eq!(harness.broker.destinations().len(), 1, "none of that name");
 }
+
+/// Seven jobs, with the bodies 1 to 7, and a listing that reads two at a time.
+fn with_seven_jobs(limits: Limits, schedule: impl Fn(u64) -> Schedule) -> Harness {
+    let mut harness = Harness::connected(Limits {
+        schedule_browse_messages: 2,
+        ..limits
+    });
+    for number in 1..8_u64 {
+        harness.schedule(message("/topic/t", &number.to_string()), schedule(number));
+    }
+    harness.run();
+    harness.subscribe_with(B, 1, "answers", |subscribe| subscribe.credit = 100);
+    harness
+}
+
+fn three_to_a_queue() -> Limits {
+    limited(&Settings {
+        queue_messages_max: Some(3),
+        ..Settings::default()
+    })
+}
+
+fn in_hours(number: u64) -> Schedule {
+    after(number * 60 * MINUTE_MS)
+}
+
+#[test]
+fn a_listing_has_every_job_whatever_ends_its_pages() {
+    for schedule_page_bytes in [1, 1 << 20] {
+        let limits = Limits {
+            schedule_page_bytes,
+            ..Limits::default()
+        };
+        let mut harness = with_seven_jobs(limits, in_hours);
+        let receipt = harness.ask("BROWSE", &[("reply-to", "/queue/answers")]);
+        assert_eq!(harness.bodies().concat(), "1234567");
+        assert!(harness.has_receipt(receipt));
+    }
+}
+
+/// Consumes a listing that pauses after every three jobs.
+fn consume_listing(harness: &mut Harness, receipt: Receipt, step_ms: u64) -> String {
+    let mut listed = String::new();
+    for _ in 0..100 {
+        for delivery in harness.delivered() {
+            listed += &body(&delivery);
+            harness.accept(&delivery);
+        }
+        if harness.has_receipt(receipt) {
+            break;
+        }
+        harness.pass(harness.now_ms + step_ms, step_ms);
+    }
+    listed
+}
+
+#[test]
+fn a_listing_follows_a_slow_consumer_that_cancels_a_job_meanwhile() {
+    let mut harness = with_seven_jobs(three_to_a_queue(), in_hours);
+    let listing = harness.ask("BROWSE", &[("reply-to", "/queue/answers")]);
+    let first = harness.deliveries[0].message.clone();
+    let job = header(&first, "scheduledJobId").unwrap();
+    let removal = harness.ask("REMOVE", &[("scheduledJobId", job)]);
+    assert!(harness.has_receipt(removal) && !harness.has_receipt(listing));
+    let all = harness.ask("REMOVEALL", &[]);
+    assert_eq!(consume_listing(&mut harness, listing, 4_000), "1234567");
+    assert!(harness.has_receipt(listing) && harness.has_receipt(all));
+    assert_eq!(harness.refusals, []);
+}
+
+#[test]
+fn a_listing_that_nobody_consumes_is_refused() {
+    let mut harness = with_seven_jobs(three_to_a_queue(), in_hours);
+    let listing = harness.ask("BROWSE", &[("reply-to", "/queue/answers")]);
+    let next = harness.ask("REMOVEALL", &[]);
+    harness.pass(harness.now_ms + 6_000, 500);
+    assert!(!harness.has_receipt(listing) && harness.has_receipt(next));
+    let [refusal @ Refusal::Full { limit: 3, .. }] = &harness.refusals[..] else {
+        panic!("{:?}", harness.refusals);
+    };
+    assert!(refusal.to_string().contains("incomplete"));
+}
+
+#[test]
+fn a_job_that_repeats_during_a_listing_is_listed_once() {
+    let mut harness = with_seven_jobs(three_to_a_queue(), |number| Schedule {
+        delay_ms: number * 10,
+        period_ms: 100,
+        repeat: Repeat::Forever,
+        ..Schedule::default()
+    });
+    let listing = harness.ask("BROWSE", &[("reply-to", "/queue/answers")]);
+    let mut listed = consume_listing(&mut harness, listing, 130).into_bytes();
+    listed.sort_unstable();
+    assert_eq!(listed, b"1234567");
+    assert!(harness.has_receipt(listing));
+}

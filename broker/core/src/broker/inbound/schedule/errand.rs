@@ -22,9 +22,10 @@ use crate::message::primitive::PrimitiveMap;
 use crate::policy::permission::Right;
 use crate::policy::permission::Rights;
 use crate::selector::{Value, property};
+use crate::state::agenda::listing::Listing;
 use crate::state::agenda::{Errand, ErrandKind, Requester};
 use crate::state::body::external_bytes;
-use crate::state::connection::Connection;
+use crate::state::connection::{Connection, flow};
 use crate::state::discard::{DiscardReason, Removal};
 use crate::state::outbox::Safe;
 use crate::util::slab::Key;
@@ -38,6 +39,8 @@ const END: [&str; 2] = ["ACTION_END_TIME", "AMQ_SCHEDULER_ACTION_END_TIME"];
 
 /// When a listed message is due next.
 const TIME: &str = "scheduledTime";
+
+const FULL_REMEDY: &str = "the list of scheduled messages is incomplete; consume it while it is sent, use an ordinary queue as reply-to, or ask for a shorter interval with ACTION_START_TIME and ACTION_END_TIME";
 
 /// Whether a message is for the schedule itself.
 pub(in crate::broker) fn is_errand(message: &Message) -> bool {
@@ -107,10 +110,7 @@ impl Broker {
         requester: Requester,
         rights: Option<Arc<Rights>>,
     ) {
-        let after = match self.outbox.everything() {
-            Safe::Committed(batch) => batch,
-            Safe::Now | Safe::Later => 0,
-        };
+        let after = last_batch(self.outbox.everything());
         self.agenda.errands.push_back(Errand {
             kind,
             from: Place {
@@ -123,6 +123,7 @@ impl Broker {
             requester,
             rights,
             count: 0,
+            listing: Listing::default(),
         });
     }
 
@@ -160,7 +161,15 @@ impl Broker {
         let mut errand = errand.expect("its errand is there as long as a read is");
         let is_unfinished = match errand.kind.clone() {
             ErrandKind::Browse(reply_to) => {
-                self.list_jobs(&mut errand, &reply_to, pairs, effects) && more
+                match self.list_jobs(&mut errand, &reply_to, (pairs, more), effects) {
+                    Ok(is_unfinished) => is_unfinished,
+                    Err(refusal) => {
+                        if let Requester::Client(client, receipt) = &errand.requester {
+                            self.refuse(client.connection, (*receipt, refusal), effects);
+                        }
+                        return;
+                    }
+                }
             }
             ErrandKind::Remove(job) => self.remove_job(&mut errand, job, &pairs),
             ErrandKind::RemoveChecked => {
@@ -199,30 +208,53 @@ impl Broker {
         self.answer(connection, receipt, safe, effects);
     }
 
-    /// Lists the jobs whose destinations the client may read. True if the next page is to replace
-    /// jobs that were left out.
+    /// Lists the jobs of one page whose destinations the client may read. True if another read must follow.
     fn list_jobs(
         &mut self,
         errand: &mut Errand,
         reply_to: &str,
-        pairs: Vec<(Bytes, Bytes)>,
+        (pairs, more): (Vec<(Bytes, Bytes)>, bool),
         effects: &mut Vec<Effect>,
-    ) -> bool {
-        let mut has_left_out = false;
-        for (place, _, record) in read(pairs) {
-            errand.from = after(place);
-            if !is_allowed(errand, Right::Read, &record) {
-                has_left_out = true;
-                continue;
-            }
-            errand.count += 1;
-            if errand.count > self.limits.schedule_browse_messages as u64
-                || !self.show(reply_to, place, record, effects)
-            {
-                return false;
-            }
+    ) -> Result<bool, Refusal> {
+        if errand.listing.is_inconsistent() {
+            let reason = "the list of scheduled messages is incomplete, because repeating jobs were rescheduled while it was sent: ask again, or for a shorter interval";
+            return Err(Refusal::Unfit {
+                reason: reason.to_owned(),
+            });
         }
-        has_left_out
+        if !pairs.is_empty() && self.find_route(reply_to)?.is_none() {
+            // The requester has deleted its temporary destination, perhaps because it has found its job.
+            return Ok(false);
+        }
+        errand.listing.begin_page(errand.from);
+        let mut is_unfinished = more;
+        for (place, _, record) in read(pairs) {
+            if self.is_batch_full() {
+                is_unfinished = true;
+                break;
+            }
+            if place.job < errand.jobs_end
+                && !errand.listing.is_repeat(place.job)
+                && is_allowed(errand, Right::Read, &record)
+            {
+                if let Some(limit) = self.show(reply_to, place, record, effects)? {
+                    if errand.listing.pause(self.now_ms) {
+                        is_unfinished = true;
+                        break;
+                    }
+                    let mut refusal = self.why_full(limit);
+                    if let Refusal::Full { cure, .. } = &mut refusal {
+                        *cure = FULL_REMEDY;
+                    }
+                    return Err(refusal);
+                }
+                errand.listing.note_progress();
+            }
+            errand.from = after(place);
+        }
+        // Copies can overflow into the store, and must not be read faster than they are committed.
+        errand.after = last_batch(self.outbox.everything());
+        Ok(is_unfinished)
     }
 
     /// True if the job has to be read first.
@@ -259,14 +291,14 @@ impl Broker {
         errand.count += 1;
     }
 
-    /// A copy for who asked. False if there is no room for it.
+    /// Sends a copy of a job to the requester. Returns the limit that prevents it, if any.
     fn show(
         &mut self,
         reply_to: &str,
         place: Place,
         record: Record,
         effects: &mut Vec<Effect>,
-    ) -> bool {
+    ) -> Result<Option<flow::Place>, Refusal> {
         let mut plan = plan(&record, place);
         let mut message = record.message.unwrap_or_default();
         let typed = PrimitiveMap::new(&record.properties);
@@ -282,15 +314,22 @@ impl Broker {
             value,
         }));
         name_job(&mut message, place.job);
-        let Ok(Some(prepared)) = self.direct(message) else {
-            return false;
+        let Some(prepared) = self.direct(message)? else {
+            return Ok(None);
         };
-        let full = |(target, _)| self.full(target, &prepared.message).is_some();
-        if prepared.targets().any(full) {
-            return false;
+        let full = |(target, _)| self.full(target, &prepared.message);
+        let limit = prepared.targets().find_map(full);
+        if limit.is_none() {
+            self.publish(prepared, effects);
         }
-        self.publish(prepared, effects);
-        true
+        Ok(limit)
+    }
+}
+
+fn last_batch(everything: Safe) -> u64 {
+    match everything {
+        Safe::Committed(batch) => batch,
+        Safe::Now | Safe::Later => 0,
     }
 }
 
