@@ -16,7 +16,9 @@ use crate::api::audit::Actor;
 use crate::api::ids::Receipt;
 use crate::keyspace::schedule::{Place, Totals};
 use crate::policy::permission::Rights;
+use crate::state::connection::Connection;
 use crate::state::transaction::Copied;
+use crate::util::slab::Key;
 
 /// Repeating jobs wait out a smaller backward step of the clock.
 const CLOCK_STEP_MS: u64 = 5_000;
@@ -103,7 +105,15 @@ pub(crate) struct Agenda {
     pub(crate) rewind: Option<Place>,
     pub(crate) errands: VecDeque<Errand>,
     /// No batch keeps them: they are delivered when the one that took them out is committed.
-    pub(crate) leaving: VecDeque<(u64, Copied)>,
+    pub(crate) leaving: VecDeque<(u64, Leaving)>,
+}
+
+/// A message that has come due.
+#[derive(Debug)]
+pub(crate) struct Leaving {
+    /// The connection that scheduled it, whose no-local subscribers do not get it.
+    pub(crate) from: Option<Key<Connection>>,
+    pub(crate) copy: Copied,
 }
 
 impl Agenda {
@@ -151,12 +161,12 @@ impl Agenda {
     }
 
     /// A message leaves that the batch which takes it out does not keep.
-    pub(crate) fn leave(&mut self, message: Copied, batch: u64) {
+    pub(crate) fn leave(&mut self, message: Leaving, batch: u64) {
         self.leaving.push_back((batch, message));
     }
 
     /// The next message that may be delivered now.
-    pub(crate) fn pop_left(&mut self, committed: u64) -> Option<Copied> {
+    pub(crate) fn pop_left(&mut self, committed: u64) -> Option<Leaving> {
         let left = self.leaving.pop_front_if(|(batch, _)| *batch <= committed);
         left.map(|(_, message)| message)
     }

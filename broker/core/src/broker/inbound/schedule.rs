@@ -18,8 +18,8 @@ use crate::compatibility::{Compatibility, Difference};
 use crate::keyspace::schedule::{self, Job, Place, Record, TOTALS_KIND};
 use crate::keyspace::{format, kind_range};
 use crate::message::survey::checksum;
-use crate::state::agenda::Reading;
 use crate::state::agenda::overdue::Wait;
+use crate::state::agenda::{Leaving, Reading};
 use crate::state::body::external_bytes;
 use crate::state::discard::DiscardReason;
 use crate::state::outbox::Safe;
@@ -216,11 +216,11 @@ impl Broker {
     /// Does what has come due. Costs nothing when nothing has.
     pub(in crate::broker) fn attend(&mut self, effects: &mut Vec<Effect>) {
         let committed = self.outbox.committed();
-        while let Some(left) = self.agenda.pop_left(committed) {
+        while let Some(Leaving { from, copy: left }) = self.agenda.pop_left(committed) {
             self.let_go(left.target);
             // What was temporary may have gone with its owner.
             if self.is_known(left.target) {
-                self.publish_to(None, left, effects);
+                self.publish_to(from, left, effects);
             } else {
                 self.count_discard(DiscardReason::TemporaryGone, &left.message);
             }
@@ -416,7 +416,11 @@ impl Broker {
         self.outbox.urge();
         let next = if let Ok(prepared) = routed {
             match prepared {
-                Some(prepared) => self.hand_over(prepared, effects),
+                Some(mut prepared) => {
+                    let sent = record.message.as_ref();
+                    prepared.from = sent.and_then(|it| self.clients.sender_of(it));
+                    self.hand_over(prepared, effects);
+                }
                 None => self.count_unrouted(destination_of(&record)),
             }
             record.tries = 0;
@@ -483,16 +487,18 @@ impl Broker {
     fn hand_over(&mut self, mut prepared: Prepared, effects: &mut Vec<Effect>) {
         self.count_if_unheard(&prepared);
         self.stage_fan_out(&mut prepared);
+        let from = prepared.from;
         for part in prepared.into_parts() {
             let is_stored = match part.target {
                 Target::Queue(_) => !self.is_temporary(part.target),
                 Target::Topic(topic) => !self.topics[topic].durables.is_empty(),
             };
             if part.message.persistent && is_stored {
-                self.publish_to(None, part, effects);
+                self.publish_to(from, part, effects);
             } else {
                 self.hold_on(part.target);
-                self.agenda.leave(part, self.outbox.number());
+                let leaving = Leaving { from, copy: part };
+                self.agenda.leave(leaving, self.outbox.number());
             }
         }
     }

@@ -156,7 +156,7 @@ pub(super) fn assert_holders(broker: &Broker) {
         }
     }
     let leaving = broker.agenda.leaving.iter();
-    leaving.for_each(|(_, copy)| count(copy.target));
+    leaving.for_each(|(_, one)| count(one.copy.target));
     let queues = broker.queues_by_name.after(None);
     let queues = queues.map(|(name, key)| ((true, name), broker.feeds[*key].holders));
     let topics = broker.topics_by_name.after(None);

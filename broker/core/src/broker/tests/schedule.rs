@@ -1,9 +1,12 @@
 //! Messages that wait for their time: each delivery once, whatever happens to the master.
 
-use replicamq_proto::store::v1::Message;
+use replicamq_proto::store::v1::{Format, Message};
 
 use super::harness::*;
-use crate::{Cron, Limits, Policies, Receipt, Refusal, Repeat, Schedule, Settings, TransactionId};
+use crate::{
+    Command, Compatibility, Cron, Limits, Peer, Policies, Receipt, Refusal, Repeat, Schedule,
+    Settings, TransactionId,
+};
 
 const MINUTE_MS: u64 = 60_000;
 const SCHEDULER: &str = "/topic/ActiveMQ.Scheduler.Management";
@@ -542,4 +545,52 @@ fn a_job_that_repeats_during_a_listing_is_listed_once() {
     listed.sort_unstable();
     assert_eq!(listed, b"1234567");
     assert!(harness.has_receipt(listing));
+}
+
+#[test]
+fn a_no_local_subscriber_does_not_get_what_its_connection_scheduled() {
+    let twice = Schedule {
+        period_ms: 100,
+        repeat: Repeat::Times(1),
+        ..Schedule::default()
+    };
+    let join = |harness: &mut Harness, connection, name: &str, client_id: Option<&str>| {
+        let connect = Command::Connect {
+            client_id: client_id.map(str::to_owned),
+            name: Some(name.to_owned()),
+            peer: Peer::of(None),
+            receipt: harness.receipt(),
+        };
+        harness.step(connection, connect);
+        harness.subscribe_with(connection, 1, "/topic/t", |it| it.no_local = true);
+    };
+    for compatibility in [Compatibility::Native, Compatibility::ActiveMq] {
+        for format in [Format::Amqp, Format::Openwire, Format::Stomp] {
+            for client_id in [None, Some("app")] {
+                let mut harness = Harness::with(Limits {
+                    compatibility,
+                    ..Limits::default()
+                });
+                join(&mut harness, A, "ID:host-1:1", client_id);
+                join(&mut harness, B, "ID:host-1:2", None);
+                let mut sent = message("/topic/t", "x");
+                sent.format = format.into();
+                if format == Format::Openwire {
+                    sent.id = "ID:host-1:1:1:1:1".to_owned();
+                }
+                harness.schedule(sent, twice.clone());
+                harness.pass(harness.now_ms + 100, 100);
+                // The second delivery finds another connection with the sender's client id.
+                harness.step(A, Command::Disconnect);
+                join(&mut harness, C, "ID:host-2:1", client_id);
+                harness.pass(harness.now_ms + 100, 100);
+                let counts = [A, B, C].map(|it| harness.bodies_of(it).len());
+                assert_eq!(
+                    counts,
+                    [0, 2, 1],
+                    "{compatibility:?} {format:?} {client_id:?}"
+                );
+            }
+        }
+    }
 }

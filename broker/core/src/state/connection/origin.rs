@@ -10,8 +10,10 @@ use replicamq_proto::store::v1::{Header, Message};
 use crate::api::ids::ConnectionId;
 use crate::compatibility::{Compatibility, Difference};
 use crate::limits::identity::ID_PREFIX;
+use crate::message::provenance::Provenance;
 use crate::message::view::{MessageView, StoredFormat};
-use crate::state::connection::Connection;
+use crate::state::connection::{Clients, Connection};
+use crate::util::slab::Key;
 
 /// How the messages of one connection are marked.
 #[derive(Debug)]
@@ -30,6 +32,30 @@ impl Origin {
             compatibility,
             has_no_local_durable: false,
         }
+    }
+}
+
+impl Clients {
+    /// The connection that sent a message which has waited in the store, if it is still open.
+    pub(crate) fn sender_of(&self, message: &Message) -> Option<Key<Connection>> {
+        if MessageView::new(message).format() == StoredFormat::OpenWire
+            // The id is the connection's name, which survives a failover, and three numbers.
+            && let Some(name) = message.id.rsplitn(4, ':').nth(3)
+            && let Some(key) = self.by_name.get(name)
+        {
+            return Some(*key);
+        }
+        let mark = Provenance::of(message).sender;
+        if let Some(id) = self.by_client_id.get(mark) {
+            // A later connection with the same client id is not the sender.
+            let key = self.by_id.get(id).copied();
+            return key.filter(|key| self.connections[*key].connected_ms <= message.broker_in_ms);
+        }
+        let (_, id) = mark.strip_prefix('\n')?.split_once('-')?;
+        let key = self
+            .by_id
+            .get(&ConnectionId(u64::from_str_radix(id, 16).ok()?))?;
+        (self.connections[*key].origin.tag == mark).then_some(*key)
     }
 }
 
