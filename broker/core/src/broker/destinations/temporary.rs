@@ -9,6 +9,7 @@ mod awaited;
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
+use std::sync::Arc;
 
 use replicamq_proto::store::v1::Message;
 
@@ -21,9 +22,11 @@ use crate::broker::Broker;
 use crate::broker::access::authorize_temporary;
 use crate::broker::advisory::Change;
 use crate::broker::inbound::route::Route;
+use crate::broker::subscriptions::subscribe::mismatch;
 use crate::keyspace::message::Log;
 use crate::keyspace::{queue, topic};
 use crate::policy::quota::Resource;
+use crate::selector::Selector;
 use crate::state::connection::{Connection, Source};
 use crate::state::discard::DiscardReason;
 use crate::state::network::destination::Destination;
@@ -146,6 +149,7 @@ impl Broker {
         connection: Key<Connection>,
         subscribe: &Subscribe,
         name: Written<'_>,
+        selector: Option<&Arc<Selector>>,
     ) -> Result<Source, Refusal> {
         let wrong = |reason| {
             Err(Refusal::WrongKind {
@@ -161,14 +165,21 @@ impl Broker {
                 "only the connection that created a temporary destination can consume from it",
             );
         };
-        match (temporary.target, subscribe.browse) {
-            _ if subscribe.durable.is_some() || subscribe.shared.is_some() => {
-                wrong("a subscription to a temporary destination cannot be durable or shared")
+        if subscribe.durable.is_some() {
+            return wrong("a subscription to a temporary destination cannot be durable");
+        }
+        if let Some(reason) = mismatch(name.kind, subscribe) {
+            return wrong(reason);
+        }
+        match (temporary.target, &subscribe.shared) {
+            (Target::Queue(queue), _) if subscribe.browse => Ok(Source::Browse(queue)),
+            (Target::Queue(queue), _) => Ok(Source::Feed(queue)),
+            (Target::Topic(topic), None) => Ok(Source::Topic(topic)),
+            (Target::Topic(topic), Some(shared)) => {
+                let shared =
+                    self.shared_name(connection, (subscribe.client_id.as_deref(), shared))?;
+                self.join_shared(shared, topic, selector)
             }
-            (Target::Queue(queue), false) => Ok(Source::Feed(queue)),
-            (Target::Queue(queue), true) => Ok(Source::Browse(queue)),
-            (Target::Topic(topic), false) => Ok(Source::Topic(topic)),
-            (Target::Topic(_), true) => wrong("only queues can be browsed"),
         }
     }
 
@@ -266,7 +277,14 @@ impl Broker {
         // Nobody else receives from it.
         let owner = &self.clients.connections[connection];
         let mut consumers: Vec<_> = owner.subscriptions.values().copied().collect();
-        consumers.retain(|key| self.clients.subscriptions[*key].source.is_of(target));
+        let shares: Vec<_> = match target {
+            Target::Topic(topic) => self.topics[topic].shared.iter().copied().collect(),
+            Target::Queue(_) => Vec::new(),
+        };
+        consumers.retain(|key| match self.clients.subscriptions[*key].source {
+            Source::Feed(feed) if shares.contains(&feed) => true,
+            source => source.is_of(target),
+        });
         for key in consumers {
             self.end_drain(key, effects);
             let subscription = &self.clients.subscriptions[key];
@@ -279,6 +297,9 @@ impl Broker {
                 },
             });
             self.end_subscription(key);
+        }
+        for feed in shares {
+            self.bury_shared(feed);
         }
         self.clients.connections[connection]
             .temporaries

@@ -35,21 +35,36 @@ impl Broker {
         (client_id, name): (Option<&str>, &str),
         selector: Option<&Arc<Selector>>,
     ) -> Result<(Source, Safe), Refusal> {
+        let name = self.shared_name(connection, (client_id, name))?;
+        let topic = self.topic(address.name)?;
+        Ok((self.join_shared(name, topic, selector)?, Safe::Now))
+    }
+
+    /// Checks the name of a shared subscription, and adds its scope.
+    pub(in crate::broker) fn shared_name(
+        &self,
+        connection: Key<Connection>,
+        (client_id, name): (Option<&str>, &str),
+    ) -> Result<SharedName, Refusal> {
         self.check_name("the length of a shared subscription's name", name)?;
         let client_id = self.clients.connections[connection].scope(client_id);
         self.check_name("the length of a client id", client_id.unwrap_or_default())?;
-        let known = (client_id.map(str::to_owned), name.to_owned());
-        let topic = self.topic(address.name)?;
-        let feed = match self.shared.by_name.get(&known) {
-            None => self.make_shared(known, topic, selector),
+        Ok((client_id.map(str::to_owned), name.to_owned()))
+    }
+
+    /// Finds or creates a shared subscription.
+    pub(in crate::broker) fn join_shared(
+        &mut self,
+        name: SharedName,
+        topic: Key<Topic>,
+        selector: Option<&Arc<Selector>>,
+    ) -> Result<Source, Refusal> {
+        let feed = match self.shared.by_name.get(&name) {
+            None => self.make_shared(name, topic, selector),
             Some(feed) if self.is_shared_so(*feed, topic, selector) => *feed,
-            Some(_) => {
-                return Err(Refusal::SharedInUse {
-                    name: name.to_owned(),
-                });
-            }
+            Some(_) => return Err(Refusal::SharedInUse { name: name.1 }),
         };
-        Ok((Source::Feed(feed), Safe::Now))
+        Ok(Source::Feed(feed))
     }
 
     fn is_shared_so(

@@ -294,7 +294,7 @@ impl Broker {
         selector: Option<&Arc<Selector>>,
     ) -> Result<(Source, Safe), Refusal> {
         if let Some(name) = temporary::Written::parse(&subscribe.destination) {
-            let source = self.temporary_source(connection, subscribe, name)?;
+            let source = self.temporary_source(connection, subscribe, name, selector)?;
             return Ok((source, Safe::Now));
         }
         let address = self.parse(&subscribe.destination)?;

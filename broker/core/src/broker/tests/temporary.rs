@@ -4,7 +4,11 @@ use replicamq_proto::store::v1::Format;
 
 use super::harness::*;
 use crate::api::address::DestinationKind;
-use crate::{Command, Compatibility, Delivery, Limits, Policies, Refusal, Settings, TransactionId};
+use crate::state::queue::feed::Owner;
+use crate::{
+    Acknowledge, Command, Compatibility, Delivery, Disposition, Limits, Policies, Refusal,
+    Settings, TransactionId,
+};
 
 const OWN: &str = "/temp-queue/answers";
 
@@ -265,7 +269,7 @@ fn a_transaction_outlives_the_queue_that_it_took_from_also_when_the_store_is_ful
     harness.send(B, ASKED_BY_JMS, "!");
     let answer = harness.delivered().remove(0);
     harness.begin(A, 1);
-    harness.settle_delivery(&answer, crate::Disposition::Accepted, Some(1));
+    harness.settle_delivery(&answer, Disposition::Accepted, Some(1));
     harness.send_with(A, message("r", "x"), |send| {
         send.transaction = Some(TransactionId(1));
     });
@@ -312,4 +316,78 @@ fn a_connection_has_so_many_and_no_more() {
             Refusal::InvalidDestination { .. }
         ]
     ));
+}
+
+#[test]
+fn consumers_share_a_subscription_to_a_temporary_topic_until_it_ends() {
+    let topic = "temp-topic://ID:own:1";
+    for is_deleted in [false, true] {
+        let mut harness = Harness::connected(Limits::default());
+        let feeds = harness.broker.feeds.len();
+        harness.create(A, topic);
+        for number in [1, 2] {
+            harness.subscribe_with(A, number, topic, |it| it.shared = Some("s".to_owned()));
+        }
+        for body in ["1", "2", "3", "4"] {
+            harness.send(B, topic, body);
+        }
+        let delivered = harness.delivered();
+        let consumers: Vec<_> = delivered.iter().map(|it| it.subscription.0).collect();
+        assert_eq!(consumers, [1, 2, 1, 2]);
+        if is_deleted {
+            harness.delete(A, topic);
+            assert!(matches!(
+                harness.refusals[..],
+                [
+                    Refusal::DestinationDeleted { .. },
+                    Refusal::DestinationDeleted { .. }
+                ]
+            ));
+        } else {
+            harness.step(A, Command::Disconnect);
+        }
+        harness.run();
+        assert_eq!(harness.broker.feeds.len(), feeds);
+        assert!(harness.broker.shared.by_name.is_empty());
+    }
+}
+
+#[test]
+fn a_transaction_can_settle_a_copy_of_a_temporary_topic_that_was_deleted() {
+    let topic = "temp-topic://ID:own:1";
+    for shared in [None, Some("s")] {
+        for disposition in [
+            Disposition::Accepted,
+            Disposition::Rejected,
+            Disposition::Poisoned,
+        ] {
+            for commits in [false, true] {
+                let mut harness = Harness::connected(Limits::default());
+                harness.create(A, topic);
+                harness.subscribe_with(A, 1, topic, |it| it.shared = shared.map(str::to_owned));
+                harness.send(B, topic, "x");
+                let copy = harness.delivered().remove(0);
+                harness.begin(A, 1);
+                let acknowledge = Acknowledge {
+                    transaction: Some(TransactionId(1)),
+                    ..Acknowledge::plain(copy.subscription, copy.delivery, disposition)
+                };
+                harness.step(A, Command::Acknowledge(acknowledge));
+                harness.delete(A, topic);
+                harness.tick(harness.now_ms + 1_000);
+                if commits {
+                    harness.commit_transaction(A, 1);
+                } else {
+                    harness.abort(A, 1);
+                }
+                harness.run();
+                assert!(matches!(
+                    harness.refusals[..],
+                    [Refusal::DestinationDeleted { .. }]
+                ));
+                let mut feeds = harness.broker.feeds.iter();
+                assert!(feeds.all(|(_, feed)| !matches!(feed.owner, Owner::Shared(_))));
+            }
+        }
+    }
 }

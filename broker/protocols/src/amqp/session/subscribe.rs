@@ -73,8 +73,8 @@ impl Session {
                 return Ok(());
             }
         };
-        let is_topic = subscribe.destination.starts_with("/topic/");
-        subscribe.shared = (is_shared && is_topic).then(|| name.to_owned());
+        let is_named_topic = is_topic(&subscribe.destination) && attaching.place.dynamic.is_none();
+        subscribe.shared = (is_shared && is_named_topic).then(|| name.to_owned());
         if attach.send_mode == SENDS_SETTLED {
             subscribe.mode = AcknowledgeMode::Auto;
         }
@@ -145,7 +145,9 @@ fn from_source(
             return Err(Error::new(condition::INVALID_FIELD, text));
         }
     };
-    let is_durable = node.durability > 0 && destination.starts_with("/topic/");
+    // The core refuses this for a temporary topic. A dynamic node ends with its link, whatever durability was asked for.
+    let is_durable =
+        node.durability > 0 && is_topic(&destination) && attaching.place.dynamic.is_none();
     let mut subscribe = Subscribe {
         browse: source.is_copy && !is_topic(&destination),
         durable: is_durable.then(|| name.to_owned()),

@@ -64,6 +64,32 @@ fn qpid_jms_creates_a_temporary_topic() {
 }
 
 #[test]
+fn a_subscription_to_a_temporary_topic_can_be_shared_but_not_durable() {
+    let mut rig = rig().begun(&[]);
+    let created = rig.say(
+        r#"attach["l" 0 false 0 0 source[] target[_ 0 :link-detach _ true _ :temporary-topic] _ _ 0]"#,
+    );
+    let topic = created[0]
+        .split('"')
+        .find(|it| it.starts_with("temp-topic://"))
+        .unwrap();
+    let attach = |name: &str, handle: u32, durability: u32, capabilities: &str| {
+        let source = format!("source[\"{topic}\" {durability} _ _ _ _ _ _ _ _ [{capabilities}]]");
+        format!(
+            "attach[\"{name}\" {handle} true _ _ {source} target[]]\nflow[0 99 0 9 {handle} 0 9]"
+        )
+    };
+    rig.say(&attach("s|volatile1", 1, 0, ":temporary-topic :shared"));
+    rig.say(&attach("s|volatile2", 2, 0, ":temporary-topic :shared"));
+    rig.fill(&["a", "b"]);
+    assert_eq!(rig.bodies(), ["a0", "b0"]);
+    rig.expect(
+        &attach("d", 3, 2, ":temporary-topic"),
+        &["attach*", "detach[3 true error[*cannot be durable*"],
+    );
+}
+
+#[test]
 fn qpid_jms_unsubscribes_from_a_global_subscription() {
     let source = r#"source["t" 2 :never _ _ _ :copy {:jms-selector selector"n = 1"} _ _ [:topic :shared :global]]"#;
     let mut rig = rig().begun(&[&format!(
