@@ -11,7 +11,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
-use replicamq_core::{BodyKind, MessageView, PrimitiveMap, Schedule, header};
+use replicamq_core::{BodyKind, Compatibility, MessageView, PrimitiveMap, Schedule, header};
 use replicamq_proto::store::v1::{BodyType, Format, Header, Message};
 use thiserror::Error;
 
@@ -135,7 +135,8 @@ pub fn build(mut parts: Parts) -> Result<(Message, Option<Schedule>), BuildError
         return Err(Unfit::NoDestination.into());
     }
     take_group(&mut parts);
-    let (schedule, properties) = take_schedule(value::encode_map(&parts.properties)?)?;
+    let (schedule, properties) =
+        take_schedule(value::encode_map(&parts.properties)?, Compatibility::Native)?;
     let (body_type, body) = encode_body(parts.body)?;
     let sequence = (parts.group_sequence != 0).then(|| parts.group_sequence.to_string());
     let fields = [

@@ -3,7 +3,7 @@
 
 use std::ops::Deref;
 
-use replicamq_core::{Cron, Repeat, Schedule};
+use replicamq_core::{Compatibility, Cron, Difference, Repeat, Schedule};
 use thiserror::Error;
 
 /// What begins so and is none of the words below is a slip that would change when a message comes.
@@ -19,6 +19,11 @@ const CRON: &str = "AMQ_SCHEDULED_CRON";
 
 /// Artemis's: when, in milliseconds since 1970.
 const DELIVERY: &str = "_AMQ_SCHED_DELIVERY";
+
+/// Whether a name that is none of the [`Words`] is refused as a typing error. ActiveMQ passes it on.
+pub(crate) fn is_refused(name: &str, compatibility: Compatibility) -> bool {
+    name.starts_with(PREFIX) && !compatibility.selects(Difference::SchedulerInput)
+}
 
 /// A value that does not say when.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -56,7 +61,10 @@ impl<T: Deref<Target = str>> Words<T> {
     }
 
     /// What they mean; nothing if none is there.
-    pub(crate) fn schedule(&self) -> Result<Option<Schedule>, Unclear> {
+    pub(crate) fn schedule(
+        &self,
+        compatibility: Compatibility,
+    ) -> Result<Option<Schedule>, Unclear> {
         let [delay, period, repeat, cron, delivery] = [
             &self.delay,
             &self.period,
@@ -69,6 +77,23 @@ impl<T: Deref<Target = str>> Words<T> {
             return Ok(None);
         }
         let period_ms = milliseconds(PERIOD, period)?;
+        let repeat = match repeats(repeat, period_ms) {
+            Err(unclear) if compatibility.selects(Difference::SchedulerInput) => {
+                // ActiveMQ reads the count only of a scheduled message, and never exhausts a negative one.
+                if [delay, period, cron, delivery] == [None; 4] {
+                    return Ok(None);
+                }
+                let is_negative = unclear
+                    .value
+                    .trim()
+                    .parse::<i32>()
+                    .is_ok_and(i32::is_negative);
+                (is_negative && period_ms > 0)
+                    .then_some(Repeat::Forever)
+                    .ok_or(unclear)
+            }
+            parsed => parsed,
+        };
         // ActiveMQ's users leave it empty for none.
         let cron = cron.filter(|line| !line.trim().is_empty());
         let parse = |line| Cron::parse(line).map_err(|error| unclear(CRON, line, error.expected));
@@ -76,7 +101,7 @@ impl<T: Deref<Target = str>> Words<T> {
             not_before_ms: milliseconds(DELIVERY, delivery)?,
             delay_ms: milliseconds(DELAY, delay)?,
             period_ms,
-            repeat: repeats(repeat, period_ms)?,
+            repeat: repeat?,
             cron: cron.map(parse).transpose()?,
             ..Schedule::default()
         }))
@@ -119,5 +144,30 @@ fn unclear(name: &'static str, value: &str, expected: &'static str) -> Unclear {
         name,
         value: value.to_owned(),
         expected,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_repeat_count_that_activemq_accepts_needs_the_compatibility_key() {
+        for (period, repeat, expected) in [
+            (None, "-1", Ok(None)),
+            (Some("5"), "-2", Ok(Some(Repeat::Forever))),
+            (Some("0"), "-2", Err(REPEAT)),
+            (Some("5"), "often", Err(REPEAT)),
+        ] {
+            let words = Words {
+                period,
+                repeat: Some(repeat),
+                ..Words::default()
+            };
+            assert!(words.schedule(Compatibility::Native).is_err());
+            let schedule = words.schedule(Compatibility::ActiveMq);
+            let repeat = schedule.map(|it| it.map(|it| it.repeat));
+            assert_eq!(repeat.map_err(|error| error.name), expected);
+        }
     }
 }

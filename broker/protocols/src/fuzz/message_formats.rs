@@ -55,7 +55,12 @@ fn from_amqp(data: &[u8]) -> Option<Message> {
     let mut incoming = Incoming::default();
     let payload = Bytes::copy_from_slice(data);
     incoming.push(payload, false, &mut Vec::new()).ok()?;
-    Some(incoming.finish(Some("/queue/q"), 1).ok()?.message)
+    Some(
+        incoming
+            .finish(Some("/queue/q"), 1, Compatibility::Native)
+            .ok()?
+            .message,
+    )
 }
 
 fn from_mqtt(properties: &[u8]) -> Option<Message> {

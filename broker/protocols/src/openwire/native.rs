@@ -6,7 +6,7 @@
 use bytes::Bytes;
 use replicamq_core::header::USER_ID;
 use replicamq_core::{
-    Malformed, MessageView, Primitive, PrimitiveMap, PrimitiveWriter, StoredFormat,
+    Compatibility, Malformed, MessageView, Primitive, PrimitiveMap, PrimitiveWriter, StoredFormat,
 };
 use replicamq_proto::store::v1::{Header, Message, MqttFields};
 
@@ -73,7 +73,8 @@ pub(super) fn unpack(message: &mut Message) -> Result<(), Malformed> {
             (RETAIN, Primitive::Bool(retain)) => fields.retain = retain,
             (ENVELOPE, Primitive::Bytes(bytes)) => message.envelope = packed.slice_ref(bytes),
             (PROPERTIES, Primitive::Bytes(bytes)) => {
-                let checked = take_schedule(packed.slice_ref(bytes));
+                // The peer may have accepted the message under the compatibility key.
+                let checked = take_schedule(packed.slice_ref(bytes), Compatibility::ActiveMq);
                 (_, message.properties) = checked.map_err(|_| Malformed)?;
             }
             (ENCODED_BODY, Primitive::Bytes(bytes)) => {

@@ -5,7 +5,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use replicamq_core::header::ORIGINAL_ID;
 use replicamq_core::header::USER_ID;
 use replicamq_core::provenance::{SEND_ID_PREFIX, set_send_id};
-use replicamq_core::{Malformed, PrimitiveMap, Schedule, Text};
+use replicamq_core::{Compatibility, Malformed, PrimitiveMap, Schedule, Text};
 use replicamq_proto::store::v1::{self as store, BodyType, Format};
 use thiserror::Error;
 
@@ -13,7 +13,7 @@ use super::fields::headers;
 use super::write::put_back;
 use super::{Message, MessageId, MessageType};
 use crate::plain;
-use crate::schedule::{KNOWN, PREFIX, Unclear, Words};
+use crate::schedule::{KNOWN, PREFIX, Unclear, Words, is_refused};
 
 /// Values in the properties of a message, with those within each other: as many as STOMP's may have
 /// headers. Each selector may look at all of them thousands of times.
@@ -82,8 +82,17 @@ impl Message {
 
     /// With `keeps_user_id`, the sender's `JMSXUserID` is stored too, both the field and the property.
     pub(super) fn into_stored_with(
+        self,
+        keeps_user_id: bool,
+    ) -> Result<(store::Message, Option<Schedule>), Unfit> {
+        self.into_stored_in(keeps_user_id, Compatibility::Native)
+    }
+
+    /// `compatibility` decides which scheduling properties are accepted.
+    pub(super) fn into_stored_in(
         mut self,
         keeps_user_id: bool,
+        compatibility: Compatibility,
     ) -> Result<(store::Message, Option<Schedule>), Unfit> {
         if !keeps_user_id {
             self.user_id = None;
@@ -92,7 +101,7 @@ impl Message {
         let destination = destination.filter(|one| !one.physical_name.is_empty());
         let destination = destination.ok_or(Unfit::NoDestination)?.address();
         let properties = self.marshalled_properties.take().unwrap_or_default();
-        let (schedule, properties) = split_properties(properties, keeps_user_id)?;
+        let (schedule, properties) = split_properties(properties, keeps_user_id, compatibility)?;
         let stored = store::Message {
             id: self.message_id.as_ref().map_or_else(String::new, text_of),
             destination,
@@ -173,13 +182,17 @@ impl From<MessageType> for BodyType {
 
 /// When the message is to be delivered, and its properties without the words for it: whoever sends it on
 /// does not put it off again. All of them must be readable, for the sake of who gets the message.
-pub(crate) fn schedule(properties: Bytes) -> Result<(Option<Schedule>, Bytes), Unfit> {
-    split_properties(properties, false)
+pub(crate) fn schedule(
+    properties: Bytes,
+    compatibility: Compatibility,
+) -> Result<(Option<Schedule>, Bytes), Unfit> {
+    split_properties(properties, false, compatibility)
 }
 
 fn split_properties(
     properties: Bytes,
     keeps_user_id: bool,
+    compatibility: Compatibility,
 ) -> Result<(Option<Schedule>, Bytes), Unfit> {
     let mut words: Words<String> = Words::default();
     let (mut is_scheduled, mut drops_user_id) = (false, false);
@@ -196,7 +209,7 @@ fn split_properties(
         if let Some(place) = words.place(name) {
             *place = plain::text(&value).map(String::from);
             is_scheduled = true;
-        } else if name.starts_with(PREFIX) {
+        } else if is_refused(name, compatibility) {
             let name = name.to_owned();
             return Err(Unfit::Unknown { name });
         }
@@ -204,9 +217,12 @@ fn split_properties(
     if !is_scheduled && !drops_user_id {
         return Ok((None, properties));
     }
-    let mut schedule = words.schedule()?;
+    let mut schedule = words.schedule(compatibility)?;
     if let Some(schedule) = &mut schedule {
-        schedule.properties = without(&properties, |name| !name.read().starts_with(PREFIX));
+        schedule.properties = without(&properties, |name| {
+            let name = name.read();
+            !name.starts_with(PREFIX) || words.place(&name).is_none()
+        });
     }
     Ok((
         schedule,

@@ -594,3 +594,25 @@ fn a_no_local_subscriber_does_not_get_what_its_connection_scheduled() {
         }
     }
 }
+
+#[test]
+fn requests_that_activemq_ignores_are_confirmed_under_the_compatibility_key() {
+    let limits = Limits {
+        compatibility: Compatibility::ActiveMq,
+        ..Limits::default()
+    };
+    let mut harness = with_seven_jobs(limits, in_hours);
+    for (action, headers) in [
+        (
+            "REMOVE",
+            vec![("scheduledJobId", "ID:old-host-1-1:1:1:1:7")],
+        ),
+        ("REMOVE", vec![]),
+        ("BROWSE", vec![]),
+        ("DANCE", vec![]),
+    ] {
+        let receipt = harness.ask(action, &headers);
+        assert!(harness.has_receipt(receipt), "{action}");
+    }
+    assert_eq!((harness.waiting(), harness.refusals.len()), ((7, 7), 0));
+}

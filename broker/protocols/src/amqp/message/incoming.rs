@@ -1,7 +1,7 @@
 //! Collects the transfer frames of one delivery, and passes a large payload to the core in chunks.
 
 use bytes::{Bytes, BytesMut};
-use replicamq_core::{CHUNK_BYTES, Command, Encoding, Send};
+use replicamq_core::{CHUNK_BYTES, Command, Compatibility, Encoding, Send};
 
 use super::sections::Payload;
 use super::{Invalid, project};
@@ -96,7 +96,12 @@ impl Incoming {
 
     /// The send of the complete message, without a transaction or receipt. Without a `target`, the message's own
     /// address counts.
-    pub(crate) fn finish(self, target: Option<&str>, unix_ms: u64) -> Result<Send, Invalid> {
+    pub(crate) fn finish(
+        self,
+        target: Option<&str>,
+        unix_ms: u64,
+        compatibility: Compatibility,
+    ) -> Result<Send, Invalid> {
         let is_streamed = self.upload.is_some();
         let bytes = match self.upload {
             // It is put together as if the payload were only what is left of it.
@@ -111,6 +116,6 @@ impl Incoming {
             None if self.joined.is_empty() => self.single,
             None => self.joined.freeze(),
         };
-        project::send(&bytes, is_streamed, target, unix_ms)
+        project::send(&bytes, is_streamed, target, unix_ms, compatibility)
     }
 }

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use bytes::Bytes;
-use replicamq_core::{IdKind, PrimitiveWriter, Send, header};
+use replicamq_core::{Compatibility, IdKind, PrimitiveWriter, Send, header};
 use replicamq_proto::store::v1::{BodyType, Format, Header, Message};
 
 use super::address::typed_address;
@@ -81,6 +81,7 @@ pub(super) fn send(
     is_streamed: bool,
     target: Option<&str>,
     unix_ms: u64,
+    compatibility: Compatibility,
 ) -> Result<Send, Invalid> {
     let sections = Sections::parse(bytes)?;
     sections.validate()?;
@@ -93,7 +94,8 @@ pub(super) fn send(
         (None, Some(to)) => annotated_address(&sections, to, DESTINATION_TYPE),
         (None, None) => return Err(Invalid::NoDestination),
     };
-    let (schedule, properties) = take_schedule(typed_properties(&sections, &fields))?;
+    let (schedule, properties) =
+        take_schedule(typed_properties(&sections, &fields), compatibility)?;
     let expires_ms = fields
         .expires_ms
         .or(ttl_ms.map(|ms| unix_ms.saturating_add(ms)));

@@ -54,7 +54,7 @@ fn data(bytes: &[u8]) -> Vec<u8> {
 fn try_send(bytes: &[u8], target: Option<&str>) -> Result<Send, Invalid> {
     let mut incoming = Incoming::default();
     incoming.push(Bytes::copy_from_slice(bytes), false, &mut Vec::new())?;
-    incoming.finish(target, NOW_MS)
+    incoming.finish(target, NOW_MS, Compatibility::Native)
 }
 
 fn stored(bytes: &[u8]) -> Message {
@@ -331,7 +331,10 @@ fn uploaded(bytes: &[u8], frame_bytes: usize) -> (Message, Vec<u8>) {
             .unwrap();
         assert!(incoming.held_bytes() < CHUNK_BYTES + 1000);
     }
-    let mut message = incoming.finish(Some("q"), NOW_MS).unwrap().message;
+    let mut message = incoming
+        .finish(Some("q"), NOW_MS, Compatibility::Native)
+        .unwrap()
+        .message;
     assert!(matches!(
         commands.remove(0),
         Command::Body(BodyStep::Begin(_))
@@ -511,7 +514,9 @@ fn a_small_body_keeps_neither_its_frame_nor_dropped_sections() {
     for payload in [frame.clone(), frame.slice(annotations.len()..)] {
         let mut incoming = Incoming::default();
         incoming.push(payload, false, &mut Vec::new()).unwrap();
-        let send = incoming.finish(Some("/queue/q"), NOW_MS).unwrap();
+        let send = incoming
+            .finish(Some("/queue/q"), NOW_MS, Compatibility::Native)
+            .unwrap();
         assert_eq!(send.message.body, "body");
         assert!(!frame.as_ptr_range().contains(&send.message.body.as_ptr()));
     }

@@ -340,7 +340,11 @@ impl Session {
         let is_exhausted = producer.credit == 0;
         let passed = match content {
             Content::Message(incoming) => {
-                let send = incoming.finish(producer.route.address(), self.unix_ms);
+                let send = incoming.finish(
+                    producer.route.address(),
+                    self.unix_ms,
+                    self.config.compatibility,
+                );
                 send.map_err(Error::from)
                     .and_then(|send| self.send(send, sent))
             }

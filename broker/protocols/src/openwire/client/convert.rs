@@ -1,7 +1,7 @@
 //! Converts the messages and scheduled jobs that ActiveMQ dispatches to their stored form.
 
 use replicamq_core::header::USER_ID;
-use replicamq_core::{PrimitiveMap, Repeat, Schedule};
+use replicamq_core::{Compatibility, PrimitiveMap, Repeat, Schedule};
 use replicamq_proto::store::v1::{self as store, Header};
 
 use crate::openwire::store::restore_ids;
@@ -71,7 +71,7 @@ impl BrowsedJob {
         }
         copy.marshalled_properties = Some(without(&properties, |name| name.is_in_java(JOB_ID)));
         let user = copy.user_id.take();
-        let (mut message, schedule) = copy.into_stored()?;
+        let (mut message, schedule) = copy.into_stored_in(false, Compatibility::ActiveMq)?;
         // A job id has the form of a message id of its producer, and may equal a real one. It also
         // recurs after a restart of ActiveMQ, and a failover client would discard the second message.
         let bare_id = id.strip_prefix("ID:").unwrap_or(id);

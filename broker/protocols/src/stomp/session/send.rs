@@ -1,6 +1,6 @@
 //! SEND: a frame becomes a message.
 
-use replicamq_core::{Command, DEAD_LETTER_HEADERS, Difference, IdKind, Send};
+use replicamq_core::{Command, Compatibility, DEAD_LETTER_HEADERS, Difference, IdKind, Send};
 use replicamq_proto::store::v1::{BodyType, Format, Header, Message};
 
 use super::destination::address;
@@ -82,7 +82,7 @@ impl Session {
         let body = std::mem::take(&mut frame.body);
         // ActiveMQ passes on a JMS sender's value, but never a STOMP sender's.
         let keeps_user_id = self.config.keeps_user_id && !self.selects(Difference::StompUserId);
-        let (known, headers) = sort(frame, keeps_user_id)?;
+        let (known, headers) = sort(frame, keeps_user_id, self.config.compatibility)?;
         let Some(destination) = known.destination.filter(|name| !name.is_empty()) else {
             return Err(Fault::HeaderMissing {
                 verb: Verb::Send,
@@ -118,7 +118,7 @@ impl Session {
             message,
             duplicate_key: duplicate_key.map(str::to_owned),
             id_kind,
-            schedule: known.schedule.schedule()?,
+            schedule: known.schedule.schedule(self.config.compatibility)?,
             transaction,
             receipt: self.owed.receipt(known.receipt),
         })));
@@ -140,7 +140,11 @@ impl Session {
 }
 
 /// Parts the headers for the broker from those for the consumer, in one pass.
-fn sort(frame: &Frame, keeps_user_id: bool) -> Result<(Known<'_>, Vec<Header>), Fault> {
+fn sort(
+    frame: &Frame,
+    keeps_user_id: bool,
+    compatibility: Compatibility,
+) -> Result<(Known<'_>, Vec<Header>), Fault> {
     let mut known = Known::default();
     let mut headers = Vec::new();
     for (name, value) in frame.headers() {
@@ -171,7 +175,7 @@ fn sort(frame: &Frame, keeps_user_id: bool) -> Result<(Known<'_>, Vec<Header>), 
                     place.get_or_insert(value);
                     continue;
                 }
-                if name.starts_with(schedule::PREFIX) {
+                if schedule::is_refused(name, compatibility) {
                     return Err(Fault::NotSupported {
                         verb: Verb::Send,
                         name: name.to_owned(),

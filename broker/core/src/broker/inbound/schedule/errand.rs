@@ -16,6 +16,7 @@ use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::access::{denied, has_right_to_all};
 use crate::broker::outbound::dead_letter::ORIGIN;
+use crate::compatibility::Difference;
 use crate::keyspace::schedule::{FOREVER, Job, Place, Record};
 use crate::message::header::header;
 use crate::message::primitive::PrimitiveMap;
@@ -62,7 +63,15 @@ impl Broker {
     ) -> Result<Safe, Refusal> {
         self.check_errands()?;
         let message = &send.message;
-        let kind = kind(message)?;
+        let is_lenient = self
+            .limits
+            .compatibility
+            .selects(Difference::SchedulerInput);
+        let kind = match kind(message) {
+            // ActiveMQ ignores a request that names no action, reply destination or job that it knows.
+            Err(_) if is_lenient => return Ok(Safe::Now),
+            kind => kind?,
+        };
         if let ErrandKind::Browse(reply_to) = &kind {
             self.check_address(reply_to)?;
         }
