@@ -62,12 +62,19 @@ impl Broker {
 
     /// Answers those who are drained by now; the others wait on.
     pub(in crate::broker) fn answer_drained(&mut self, effects: &mut Vec<Effect>) {
+        let mut blocked_browsers = Vec::new();
         while let Some(key) = self.dispatcher.drains.pop_first() {
             let subscription = self.clients.subscriptions.get(key);
             if subscription.is_none_or(|subscription| subscription.drained.is_none()) {
                 continue;
             }
             let room = self.clients.own_room(key, &self.limits, &self.memory);
+            let browse = self.clients.subscriptions[key].browse.as_ref();
+            if room == Room::Blocked && browse.is_some_and(|browse| !browse.has_ended) {
+                // Its client would take the answer for the end of the queue.
+                blocked_browsers.push(key);
+                continue;
+            }
             if room == Room::Free && self.awaits_spill(key) {
                 continue;
             }
@@ -80,6 +87,7 @@ impl Broker {
                 }
             }
         }
+        self.dispatcher.drains.extend(blocked_browsers);
     }
 
     /// A queue from which something will yet come to a consumer.

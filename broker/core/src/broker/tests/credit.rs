@@ -349,3 +349,27 @@ fn nobody_has_what_was_not_delivered() {
     harness.run();
     assert_eq!(harness.bodies(), ["0", "1"]);
 }
+
+#[test]
+fn a_browser_that_waits_for_memory_is_not_told_that_the_queue_has_ended() {
+    let mut harness = Harness::connected(Limits {
+        outstanding_bytes_max: 1_000,
+        ..Limits::default()
+    });
+    harness.send(A, "q", "listed");
+    harness.send(A, "other", &"x".repeat(5_000));
+    harness.subscribe(B, 1, "other");
+    harness.run();
+    let large = harness.delivered().remove(0);
+    harness.subscribe_with(B, 2, "q", |subscribe| {
+        subscribe.browse = true;
+        subscribe.credit = 0;
+    });
+    let drained = harness.drain(B, 2, 5);
+    harness.run();
+    assert!(harness.deliveries.is_empty() && !harness.has_receipt(drained));
+    harness.accept(&large);
+    harness.run();
+    assert_eq!(harness.bodies(), ["listed"]);
+    assert!(harness.has_receipt(drained));
+}
