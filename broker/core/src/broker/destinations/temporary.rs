@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use replicamq_proto::store::v1::Message;
 
-use crate::api::address::DestinationKind;
+use crate::api::address::{Address, DestinationKind};
 use crate::api::audit::ClientAction;
 use crate::api::command::Subscribe;
 use crate::api::effect::Effect;
@@ -80,6 +80,11 @@ impl<'a> Written<'a> {
             is_temporary: true,
             name: self.name.into(),
         }
+    }
+
+    pub(in crate::broker) fn address(self) -> Address<'a> {
+        let Self { kind, name, .. } = self;
+        Address { kind, name }
     }
 
     pub(in crate::broker) fn url(self) -> String {

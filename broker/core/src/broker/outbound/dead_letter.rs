@@ -10,7 +10,7 @@ use crate::api::address::{Address, DestinationKind};
 use crate::api::command::Disposition;
 use crate::broker::Broker;
 use crate::broker::advisory::Fate;
-use crate::broker::destinations::temporary::is_temporary;
+use crate::broker::destinations::temporary::{Written, is_temporary};
 pub use crate::message::header::DEAD_LETTER_COPY;
 use crate::message::header::header;
 use crate::message::provenance::identity;
@@ -263,6 +263,9 @@ impl Broker {
         let target = self.target_of(source).expect("each delivery is from one");
         if self.is_known(target) {
             return self.address(target);
+        }
+        if let Some(temporary) = Written::parse(&message.destination) {
+            return temporary.address();
         }
         // Advisories and mirrors have longer names than a client may choose.
         let written = Address::parse(&message.destination, usize::MAX);
