@@ -9,6 +9,7 @@ mod destinations;
 mod exec;
 mod facts;
 mod failure;
+mod jobs;
 mod list;
 mod messages;
 pub(super) mod name;

@@ -18,9 +18,10 @@ use super::bridges::Bridge;
 use super::destinations::is_temporary;
 use super::facts::Facts;
 use super::facts::Need::{
-    self, Connections, Destinations, Groups, Health, Jobs, NextJobs, Nothing, Producers, Status,
-    Subscribers, Totals,
+    self, Connections, Destinations, FirstJob, Groups, Health, Jobs, NextJobs, Nothing, Producers,
+    Status, Subscribers, Totals,
 };
+use super::failure::Failure;
 use super::messages::{iso_time, or_null};
 use super::subscribers::Subscriber;
 use crate::legacy::lists;
@@ -178,11 +179,11 @@ const HEALTH: &[Attribute] = &[Attribute("CurrentStatus", STRING, Status, B(heal
 
 #[rustfmt::skip]
 const SCHEDULER: &[Attribute] = &[
-    Attribute("AllJobs", TABLE, Jobs, B(|f| job_table(f.jobs.iter()))),
-    Attribute("NextScheduleJobs", TABLE, NextJobs, B(|f| job_table(f.jobs.iter().take_while(|job| job.due_ms == f.jobs[0].due_ms)))),
-    Attribute("NextScheduleTime", STRING, NextJobs, B(|f| job_time(f.jobs.first().map_or(0, |job| job.due_ms)).into())),
+    Attribute("AllJobs", TABLE, Jobs, B(|f| jobs_or_error(f.jobs.all()))),
+    Attribute("NextScheduleJobs", TABLE, NextJobs, B(|f| jobs_or_error(f.jobs.earliest()))),
+    Attribute("NextScheduleTime", STRING, FirstJob, B(|f| job_time(f.jobs.listed.first().map_or(0, |job| job.due_ms)).into())),
     Attribute("ScheduledMessageCount", "int", Totals, B(|f| f.totals.scheduled.into())),
-    Attribute("DelayedMessageCount", "int", Jobs, B(|f| f.jobs.iter().filter(|job| job.cron.is_empty()).count().into())),
+    Attribute("DelayedMessageCount", "int", Jobs, B(|f| f.jobs.listed.iter().filter(|job| job.cron.is_empty()).count().into())),
 ];
 
 #[rustfmt::skip]
@@ -467,6 +468,11 @@ pub(super) fn health(facts: &Facts) -> Value {
 /// In the form `2026-01-31 23:59:59`, in UTC.
 pub(super) fn job_time(ms: u64) -> String {
     iso_time(ms).replace('T', " ").replace('Z', "")
+}
+
+/// A failure becomes the attribute's value, so that a monitor which reads all attributes still gets the others.
+fn jobs_or_error(jobs: Result<&[wire::ScheduledJob], Failure>) -> Value {
+    jobs.map_or_else(|failure| failure.as_value(), |jobs| job_table(jobs.iter()))
 }
 
 /// The time at which a job was created is not recorded, so its `start` is the time at which it is due.

@@ -7,11 +7,12 @@ use replicamq_core::{Selector, StringNumbers};
 use replicamq_proto::admin::v1::{self as wire, QueueAction};
 use serde_json::{Map, Value, json};
 
-use super::attributes::{self, job_table, job_time};
+use super::attributes::{self, job_table};
 use super::beans::{self, Bean, Class, Names, Subject, reference};
 use super::destinations::{self, address};
 use super::facts::{Facts, Need};
 use super::failure::Failure;
+use super::jobs::{Jobs, Selection};
 use super::messages::{self, Holder, Shape};
 use super::name::{ObjectName, glob};
 use super::operations::{self, Action, Arguments, Operation};
@@ -71,12 +72,8 @@ pub(super) async fn exec(admin: &AdminHandle, call: &Call) -> Result<Value, Fail
                 .map(|one| (&one.code, health_row(one)))
                 .collect()
         }
-        Action::Jobs => list_jobs(facts(Need::Jobs).await?.jobs, &arguments)?,
-        Action::NextJobs => {
-            let mut jobs = facts(Need::NextJobs).await?.jobs;
-            jobs.truncate(jobs.partition_point(|job| job.due_ms == jobs[0].due_ms));
-            list_jobs(jobs, &arguments)?
-        }
+        Action::Jobs => list_jobs(admin, Selection::All, &arguments).await?,
+        Action::NextJobs => list_jobs(admin, Selection::Next, &arguments).await?,
         Action::DeleteJob => delete_jobs(admin, arguments.text("jobId"), false).await?,
         Action::DeleteJobs => delete_jobs(admin, String::new(), true).await?,
     })
@@ -241,14 +238,19 @@ async fn delete_jobs(admin: &AdminHandle, id: String, all: bool) -> Result<Value
     void(admin.delete_scheduled(request).await)
 }
 
-fn list_jobs(mut jobs: Vec<wire::ScheduledJob>, arguments: &Arguments) -> Result<Value, Failure> {
+async fn list_jobs(
+    admin: &AdminHandle,
+    mut selection: Selection,
+    arguments: &Arguments,
+) -> Result<Value, Failure> {
     if arguments.get("start").is_some() {
-        let period = time(arguments, "start")?..=time(arguments, "finish")?;
-        jobs.retain(|job| period.contains(&job_time(job.due_ms)));
+        selection = Selection::Between(time(arguments, "start")?..=time(arguments, "finish")?);
     }
+    let jobs = Jobs::load(admin, selection).await?;
+    let jobs = jobs.all()?;
     let mut table = job_table(jobs.iter());
     if let Some(is_wanted) = arguments.get("includeDestinationName") {
-        for job in &jobs {
+        for job in jobs {
             let name = job
                 .destination
                 .splitn(3, '/')

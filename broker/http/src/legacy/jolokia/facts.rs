@@ -9,11 +9,9 @@ use serde_json::Value;
 
 use super::beans::{Names, reference};
 use super::destinations;
+use super::jobs::{Jobs, Selection};
 use super::subscribers::{self, Subscriber};
 use crate::legacy::lists;
-
-/// The scheduled messages that are listed, earliest first.
-pub(super) const JOBS_MAX: usize = 100_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Need {
@@ -30,6 +28,7 @@ pub(super) enum Need {
     Connections,
     Jobs,
     NextJobs,
+    FirstJob,
     Refusals,
 }
 
@@ -41,7 +40,7 @@ pub(super) struct Facts {
     pub(super) totals: wire::BrokerTotals,
     pub(super) status: wire::StatusResponse,
     pub(super) health: wire::HealthResponse,
-    pub(super) jobs: Vec<wire::ScheduledJob>,
+    pub(super) jobs: Jobs,
     pub(super) connections: BTreeMap<u64, wire::ConnectionStatus>,
     destinations: Vec<wire::DestinationStatus>,
     subscribers: Vec<Subscriber>,
@@ -68,7 +67,7 @@ impl Facts {
             totals: wire::BrokerTotals::default(),
             status: wire::StatusResponse::default(),
             health: wire::HealthResponse::default(),
-            jobs: Vec::new(),
+            jobs: Jobs::default(),
             connections_refused: 0,
             connections: BTreeMap::new(),
             destinations: Vec::new(),
@@ -105,9 +104,14 @@ impl Facts {
                     let all = lists::connections(admin).await?;
                     facts.connections = all.into_iter().map(|one| (one.id, one)).collect();
                 }
-                Need::Jobs => facts.jobs = jobs(admin, JOBS_MAX).await?,
-                Need::NextJobs if facts.jobs.is_empty() => facts.jobs = jobs(admin, 1).await?,
-                Need::NextJobs | Need::Groups | Need::Nothing => {}
+                Need::Jobs => facts.jobs = Jobs::load(admin, Selection::All).await?,
+                Need::NextJobs if facts.jobs.listed.is_empty() => {
+                    facts.jobs = Jobs::load(admin, Selection::Next).await?;
+                }
+                Need::FirstJob if facts.jobs.listed.is_empty() => {
+                    facts.jobs = Jobs::load(admin, Selection::First).await?;
+                }
+                Need::NextJobs | Need::FirstJob | Need::Groups | Need::Nothing => {}
             }
         }
         Ok(facts)
@@ -219,23 +223,5 @@ impl Facts {
         self.status.problems.iter().filter(|one| {
             one.severity != "info" && !matches!(&*one.code, "dead_letters" | "port_unguarded")
         })
-    }
-}
-
-/// Whole pages, until there are at least `count` jobs.
-async fn jobs(admin: &AdminHandle, count: usize) -> Result<Vec<wire::ScheduledJob>, AdminError> {
-    let (mut jobs, mut from) = (Vec::new(), String::new());
-    loop {
-        let request = wire::ListScheduledRequest {
-            from,
-            limit: 1_000,
-            ..Default::default()
-        };
-        let page = admin.list_scheduled(request).await?;
-        jobs.extend(page.jobs);
-        if page.next.is_empty() || jobs.len() >= count {
-            return Ok(jobs);
-        }
-        from = page.next;
     }
 }

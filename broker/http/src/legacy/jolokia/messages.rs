@@ -16,9 +16,12 @@ use crate::legacy::{form, uri_of};
 /// ActiveMQ's `maxBrowsePageSize`.
 const MESSAGES_MAX: u32 = 400;
 
-/// Longer bodies are cut, and browsing stops once the messages have the second size.
+/// Longer bodies are cut.
 const BODY_BYTES_MAX: u32 = 1 << 20;
+
+/// Once the messages have the first size, further bodies are cut to the second. At twice the first, browsing fails.
 const BROWSED_BYTES_MAX: usize = 16 << 20;
+const SHORT_BODY_BYTES: u32 = 1 << 10;
 
 /// The bytes that all bodies of `browseMessages` may have as arrays of numbers, which take 32 times the memory.
 const CONTENT_BYTES_MAX: usize = 2 << 20;
@@ -81,7 +84,15 @@ pub(super) async fn browse(
         body_bytes_max: if is_table { 0 } else { BODY_BYTES_MAX },
     };
     let (mut messages, mut bytes) = (Vec::new(), 0);
-    while request.limit > 0 && bytes < BROWSED_BYTES_MAX {
+    while request.limit > 0 {
+        if bytes >= 2 * BROWSED_BYTES_MAX {
+            return Err(Failure::invalid(
+                "the headers of these messages are too large for one response: browse with a selector",
+            ));
+        }
+        if bytes >= BROWSED_BYTES_MAX {
+            request.body_bytes_max = request.body_bytes_max.min(SHORT_BODY_BYTES);
+        }
         let page = match holder {
             Holder::Queue => admin.browse(request.clone()).await?,
             Holder::Topic(client_id) => {
