@@ -12,6 +12,7 @@ mod jolokia;
 mod lists;
 mod pages;
 mod poll;
+mod queue_browse;
 mod rest;
 mod xml;
 
@@ -39,7 +40,7 @@ pub(crate) fn routes() -> Router<App> {
     for page in ["queues", "topics", "subscribers"] {
         router = router.route(&format!("/admin/xml/{page}.jsp"), get(pages::handle));
     }
-    router
+    router.route(queue_browse::ROUTE, get(queue_browse::handle))
 }
 
 fn with_subpaths(path: &str) -> [String; 3] {

@@ -42,8 +42,26 @@ pub(super) struct Document {
 
 impl Document {
     pub(super) fn new(root: &'static str) -> Self {
-        let text = format!("<{root}>\n");
-        Self { root, text }
+        Self::with_attributes(root, &[])
+    }
+
+    pub(super) fn with_attributes(root: &'static str, attributes: &[(&'static str, &str)]) -> Self {
+        let text = String::new();
+        let mut document = Self { root, text };
+        document.open(root, attributes);
+        document.text.push('\n');
+        document
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.text.len()
+    }
+
+    /// Adds an element that contains only text.
+    pub(super) fn element(&mut self, element: &'static str, text: &str) {
+        self.open(element, &[]);
+        escape(&mut self.text, text, false);
+        self.close(element);
     }
 
     pub(super) fn open(&mut self, element: &'static str, attributes: &[(&'static str, &str)]) {
