@@ -380,6 +380,13 @@ fn words_for_later_are_taken_out_of_the_properties() {
 
     let slip = with(&[named("AMQ_SCHEDULED_DELAYS", 5, &[0; 4])]);
     assert!(matches!(slip.into_stored(), Err(Unfit::Unknown { .. })));
+    let label = [named("AMQ_SCHEDULED_ID", 5, &[0; 4])];
+    let delay = [named("AMQ_SCHEDULED_DELAY", 5, &[0, 0, 0, 1])];
+    let (stored, schedule) = with(&[label.clone(), delay.clone()].concat())
+        .into_stored_in(false, replicamq_core::Compatibility::ActiveMq)
+        .unwrap();
+    assert_eq!(stored.properties, properties(&label));
+    assert_eq!(schedule.unwrap().properties, properties(&delay));
     let soon = with(&[named("AMQ_SCHEDULED_DELAY", 9, b"\0\x04soon")]);
     let unfit = soon.into_stored().unwrap_err().to_string();
     assert_eq!(
