@@ -57,7 +57,7 @@ def test_jolokia_refuses_more_jobs_than_it_can_list(start_broker: Callable[..., 
 def test_jolokia_cuts_large_bodies_instead_of_the_list(broker: Standalone, name: str) -> None:
     with closing(Client(broker.address("stomp"))) as client:
         for _ in range(30):
-            client.send(name, "x" * 1_000_000)
+            client.send(name, "x" * 1_000_000, amq_msg_type="text")
     jolokia = Jolokia(broker)
     messages: list[dict[str, Any]] = jolokia.execute(jolokia.queue(name), "browse()")
     assert len(messages) == 30
@@ -72,8 +72,8 @@ def test_a_queues_feed_has_every_message_or_the_selected_ones(broker: Standalone
 
     with closing(Client(broker.address("stomp"))) as client:
         for _ in range(1_100):
-            client.connection.send(name, "early")
-        client.send(name, "<late> &", kind="late", timestamp="1700000000000")
+            client.connection.send(name, "early", headers={"amq-msg-type": "text"})
+        client.send(name, "<late> &", kind="late", amq_msg_type="text", timestamp="1700000000000")
     ids = [message.get("id") for message in feed("")]
     assert len(set(ids)) == 1_101
     assert [message.get("id") for message in feed("maxMessages=2")] == ids[:2]
