@@ -12,7 +12,9 @@ QPID = "org.apache.qpid:qpid-jms-client:2.10.0"
 def test_replies_delivery_counts_and_subscriptions(tmp_path: Path) -> None:
     java = JAKARTA.java([Path(__file__).parent / "java/QpidApplications.java"], QPID)
     with Broker(tmp_path) as broker:
-        done = subprocess.run([*java, "QpidApplications", broker.amqp_url], stdout=subprocess.PIPE, text=True, timeout=180)
+        done = subprocess.run(
+            [*java, "QpidApplications", broker.amqp_url], stdout=subprocess.PIPE, text=True, timeout=180
+        )
     assert done.stdout.splitlines() == [
         "requester gone: booked",
         "client: [1, 2, 3, 4, 5, 6]",
