@@ -12,6 +12,7 @@ mod liveness;
 mod replay;
 mod rollback;
 mod send;
+mod stale;
 mod transact;
 
 use replicamq_core::{ConnectionId as Socket, Delivery, Receipt, Refusal, SubscriptionId, Xid};
