@@ -12,6 +12,8 @@ from support.brokers.servers import Broker
 
 PRIORITIES = "jms.messagePrioritySupported=true"
 NON_BLOCKING = "jms.nonBlockingRedelivery=true"
+# Like the C++ and .NET clients, a Java client at this version gets no new producer id for a redelivery.
+OLD_WIRE_FORMAT = "nested.wireFormat.version=9"
 DELIVERIES_MAX = 7
 SIZES = {"small": 10, "medium": 70_000, "large": 1_200_000}
 NAMES = (f"work{number}" for number in itertools.count())
@@ -376,15 +378,28 @@ def test_failing_message_is_dead_lettered_after_a_reconnection(scenario, mode):
 
 
 @pytest.mark.matrix
-def test_duplicate_that_cannot_get_a_fresh_id_waits_for_another_connection(scenario):
-    worker = scenario.start_worker("INDIVIDUAL", "nested.wireFormat.version=9")
+def test_duplicate_that_cannot_get_a_fresh_id_can_wait_for_another_connection(jvm, kind, tmp_path):
+    policies = POLICIES.replace("[[policy]]", "[[policy]]\ndead_letter_duplicates = false")
+    with Broker(tmp_path, policies) as broker, Scenario(jvm, broker, f"{kind}://work", SIZES["small"]) as scenario:
+        worker = scenario.start_worker("INDIVIDUAL", OLD_WIRE_FORMAT)
+        scenario.send()
+        worker.receive()
+        scenario.reconnect()
+        until("status shows it", lambda: "duplicates_rejected" in broker.command("status", "--json").stdout)
+        worker.close()
+        scenario.start_worker("INDIVIDUAL")
+        assert_nothing_lost(scenario, stays=True)
+
+
+@queues_only
+@pytest.mark.matrix
+def test_queue_drains_although_its_only_consumer_rejects_a_duplicate(scenario: Scenario) -> None:
+    worker = scenario.start_worker("INDIVIDUAL", OLD_WIRE_FORMAT)
     scenario.send()
     worker.receive()
     scenario.reconnect()
-    until("status shows it", lambda: "duplicates_rejected" in scenario.broker.command("status", "--json").stdout)
-    worker.close()
-    scenario.start_worker("INDIVIDUAL")
-    assert_nothing_lost(scenario, stays=True)
+    scenario.start_rival(0, address=f"queue://DLQ.{scenario.name}")
+    assert scenario.remaining() == []
 
 
 def test_policy_dead_letters_rejected_duplicates(jvm, kind, tmp_path):

@@ -238,7 +238,8 @@ settings! {
     redelivery_delay_second: Interval => redelivery_delay_second_ms, r#""0ms""#, "";
     /// Dead-letter messages that were rejected or failed too often, instead of discarding them
     dead_letter_rejected: bool => dead_letter_rejected, "true", "sendToDlqIfMaxRetriesExceeded fallbackToDeadLetter";
-    /// Dead-letter messages that a `failover:` client rejects as duplicates, instead of redelivering them
+    /// Dead-letter messages that a `failover:` client rejects as duplicates, instead of redelivering them;
+    /// unless this is set, a C++ or .NET client's third rejection makes a dead letter
     dead_letter_duplicates: bool => dead_letter_duplicates, "false", "";
     /// Dead-letter messages that a non-durable subscriber misses because of a pending limit, or because they expire while waiting
     dead_letter_dropped: bool => dead_letter_dropped, "false", "";
@@ -501,6 +502,7 @@ mod tests {
             redeliveries_max: Some(usual.redeliveries_max),
             pending_messages_max: Some(usual.pending_messages_max),
             pending_bytes_max: Some(usual.pending_bytes_max),
+            dead_letter_duplicates: Some(usual.dead_letter_duplicates),
             ..Settings::default()
         })
     }

@@ -44,6 +44,9 @@ macro_rules! settings {
             /// Whether a rule has set `pending_bytes_max`.
             #[doc(hidden)]
             pub has_pending_bytes_max: bool,
+            /// Whether a rule has set `dead_letter_duplicates`.
+            #[doc(hidden)]
+            pub has_dead_letter_duplicates: bool,
         }
 
         impl Default for Policy {
@@ -53,6 +56,7 @@ macro_rules! settings {
                     has_redeliveries_max: false,
                     has_pending_messages_max: false,
                     has_pending_bytes_max: false,
+                    has_dead_letter_duplicates: false,
                 }
             }
         }
@@ -69,6 +73,7 @@ macro_rules! settings {
                 self.has_redeliveries_max |= settings.redeliveries_max.is_some();
                 self.has_pending_messages_max |= settings.pending_messages_max.is_some();
                 self.has_pending_bytes_max |= settings.pending_bytes_max.is_some();
+                self.has_dead_letter_duplicates |= settings.dead_letter_duplicates.is_some();
             }
         }
     };
@@ -241,6 +246,7 @@ settings! {
     /// Whether messages that were rejected or failed too often are dead-lettered.
     dead_letter_rejected: bool = true;
     /// Whether a message that a JMS client rejects as a duplicate is dead-lettered instead of redelivered.
+    /// Unless a rule sets it, that happens at the third rejection by a client whose check cannot be passed.
     dead_letter_duplicates: bool = false;
     /// Whether the messages that a non-durable subscriber misses through a pending limit or expiry are dead-lettered.
     dead_letter_dropped: bool = false;

@@ -158,9 +158,9 @@ impl Broker {
                 return self.settle_ranges(key, acknowledge, [only..=only], effects);
             }
             if details.purpose == Purpose::Duplicate
-                && self.keep_duplicate(key, only, details, effects)
+                && let Some(safe) = self.keep_duplicate(key, only, details, effects)
             {
-                return Ok(Safe::Now);
+                return Ok(safe);
             }
         }
         let (subscription, now_ms) = (&mut self.clients.subscriptions[key], self.now_ms);
@@ -221,14 +221,14 @@ impl Broker {
         matches!(source, Source::Feed(feed) if !self.feeds[feed].policy.dead_letter_duplicates)
     }
 
-    /// Takes back a delivery that the client rejected as a duplicate. False if the policy treats that as a failure.
+    /// Takes back a delivery that the client rejected as a duplicate. `None` if the policy treats that as a failure.
     fn keep_duplicate(
         &mut self,
         key: Key<Subscription>,
         delivery: DeliveryId,
         details: &Details,
         effects: &mut Vec<Effect>,
-    ) -> bool {
+    ) -> Option<Safe> {
         let subscription = &self.clients.subscriptions[key];
         let entry = subscription.outstanding.get(&delivery);
         if let Some(source @ Source::Feed(feed)) = entry.map(|it| subscription.source_of(it))
@@ -237,12 +237,12 @@ impl Broker {
                 self.clients
                     .take_back(key, &(delivery..=delivery), &mut self.memory)
         {
-            self.redeliver_duplicate(source, key, entry, details.keeps_producer_id);
+            let safe = self.end_duplicate(feed, key, entry, details.keeps_producer_id);
             self.refill(key, effects);
             self.dispatch(feed, effects);
-            return true;
+            return Some(safe);
         }
-        false
+        None
     }
 
     fn settle_remainder(
@@ -477,6 +477,7 @@ impl Broker {
         self.clients.crashes.forget(key, entry.sequence);
         let feed = &mut self.feeds[key];
         feed.backlog.settle(entry.sequence);
+        feed.failed.forget_rejections(entry.sequence);
         if matches!(feed.owner, Owner::Durable(_)) {
             feed.pass_skipped(key, &self.topics);
             // Marks are for what is ahead of others.

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use prost::Message as _;
 use replicamq_proto::store::v1::Header;
 
+use super::dead_letter::Cause;
 use super::parking::{self, Parking};
 use crate::api::command::Disposition;
 use crate::api::effect::{Delivery, Effect, LoadRequest};
@@ -22,6 +23,7 @@ use crate::keyspace::{NUMBER_MAX, failure};
 use crate::policy::Policy;
 use crate::state::connection::ranges::DOUBT_MS;
 use crate::state::connection::{Connection, Source, Subscription};
+use crate::state::discard::RemovalReason;
 use crate::state::entry::{Entry, Held};
 use crate::state::outbox::Safe;
 use crate::state::queue::feed::Feed;
@@ -36,6 +38,12 @@ const READY_MIN: usize = 16;
 
 /// A message that a client will reject as a duplicate again is offered after this time, perhaps to another client.
 const DUPLICATE_DELAY_MS: u64 = 5_000;
+
+/// Such a message becomes a dead letter at this rejection, unless the policy sets `dead_letter_duplicates`.
+const REJECTIONS_MAX: u8 = 3;
+
+const REJECTED_AS_DUPLICATE: &str =
+    "repeatedly rejected by the client's duplicate check: the application may have processed it";
 
 /// The property by which ActiveMQ's redelivery plugin marks its redeliveries.
 const REDELIVERY_DELAY: &str = "redeliveryDelay";
@@ -82,28 +90,61 @@ pub(in crate::broker) struct Redeliveries {
 }
 
 impl Broker {
-    /// Redelivers a message that a client's duplicate check rejected, without counting a failure.
-    pub(super) fn redeliver_duplicate(
+    /// Redelivers a message that a client's duplicate check rejected, without counting a failure. One that cannot
+    /// pass the check becomes a dead letter in the end, or a queue with only such consumers would never drain.
+    pub(super) fn end_duplicate(
         &mut self,
-        source: Source,
+        key: Key<Feed>,
         subscription: Key<Subscription>,
         mut entry: Entry,
         will_be_rejected: bool,
-    ) {
-        entry.uncount();
-        match source {
-            Source::Feed(key) if will_be_rejected => {
-                let due_ms = self.now_ms + DUPLICATE_DELAY_MS;
-                self.redeliveries
-                    .rejected
-                    .insert(key, due_ms + DUPLICATE_DELAY_MS);
-                self.feeds[key].failed.rest(0);
-                self.delay_redelivery(key, entry, due_ms);
-            }
-            Source::Feed(_) | Source::Topic(_) | Source::Browse(_) | Source::Several => {
-                self.give_back(source, subscription, entry);
-            }
+    ) -> Safe {
+        if will_be_rejected
+            && let Some(safe) = self.dead_letter_duplicate(key, subscription, &entry)
+        {
+            return safe;
         }
+        entry.uncount();
+        if will_be_rejected {
+            let due_ms = self.now_ms + DUPLICATE_DELAY_MS;
+            self.redeliveries
+                .rejected
+                .insert(key, due_ms + DUPLICATE_DELAY_MS);
+            self.feeds[key].failed.rest(0);
+            self.delay_redelivery(key, entry, due_ms);
+        } else {
+            self.give_back(Source::Feed(key), subscription, entry);
+        }
+        Safe::Now
+    }
+
+    /// Counts the rejection. `None` if the message stays: a rejection does not prove that it was processed, so it
+    /// is never removed without a dead letter.
+    fn dead_letter_duplicate(
+        &mut self,
+        key: Key<Feed>,
+        subscription: Key<Subscription>,
+        entry: &Entry,
+    ) -> Option<Safe> {
+        let feed = &mut self.feeds[key];
+        if feed.policy.has_dead_letter_duplicates
+            || feed
+                .failed
+                .count_rejection(entry.sequence, self.limits.failed_max)
+                < REJECTIONS_MAX
+            || self.is_batch_full()
+        {
+            return None;
+        }
+        let cause = Cause::Poisoned(Some(REJECTED_AS_DUPLICATE.into()));
+        let (removal, safe) = self.bury(Source::Feed(key), entry.sequence, &entry.message, &cause);
+        if removal.reason != RemovalReason::DeadLettered {
+            return None;
+        }
+        self.feeds[key].in_flight -= 1;
+        self.feeds[key].dequeued += 1;
+        self.traffic.dequeued += 1;
+        Some(safe.max(self.consume(key, entry, removal.by(subscription))))
     }
 
     /// Redelivers the deliveries that a JMS consumer's acknowledgements did not identify in time.

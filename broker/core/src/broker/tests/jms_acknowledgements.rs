@@ -2,10 +2,11 @@
 
 use super::harness::*;
 use crate::jms::{Details, Purpose};
+use crate::message::header::header;
 use crate::state::connection::ranges::DOUBT_MS;
 use crate::{
-    Absent, Acknowledge, Command, Delivery, Disposition, Limits, Peer, Refusal, Settings,
-    TransactionId,
+    Absent, Acknowledge, Command, DeadLetterQueue, Delivery, Disposition, Limits, Peer, Refusal,
+    Settings, TransactionId,
 };
 
 /// Connects D as a JMS consumer of `q`, with a prefetch of 10.
@@ -196,8 +197,25 @@ fn reject_duplicate(harness: &mut Harness, delivery: &Delivery, keeps_producer_i
 
 #[test]
 fn a_rejected_duplicate_comes_again_without_being_counted() {
-    for keeps_producer_id in [false, true] {
-        let (mut harness, mut delivered) = prefetched(Limits::default(), 1);
+    let explicit = Settings {
+        dead_letter_duplicates: Some(false),
+        ..Settings::default()
+    };
+    let without_letters = Settings {
+        dead_letter_queue: Some(DeadLetterQueue::NONE),
+        ..Settings::default()
+    };
+    let discarding = Settings {
+        dead_letter_rejected: Some(false),
+        ..Settings::default()
+    };
+    for (keeps_producer_id, settings) in [
+        (false, Settings::default()),
+        (true, explicit),
+        (true, without_letters),
+        (true, discarding),
+    ] {
+        let (mut harness, mut delivered) = prefetched(limited(&settings), 1);
         for _ in 0..10 {
             reject_duplicate(&mut harness, &delivered[0], keeps_producer_id);
             assert_eq!(harness.deliveries.is_empty(), keeps_producer_id);
@@ -209,6 +227,26 @@ fn a_rejected_duplicate_comes_again_without_being_counted() {
             assert_eq!(delivered[0].redeliveries, 1);
         }
     }
+}
+
+#[test]
+fn the_third_rejection_of_a_duplicate_that_cannot_pass_makes_a_dead_letter() {
+    let (mut harness, mut delivered) = prefetched(Limits::default(), 5);
+    for _ in 0..3 {
+        assert_eq!(harness.depth("q"), 5);
+        for delivery in &delivered {
+            reject_duplicate(&mut harness, delivery, true);
+        }
+        harness.tick(harness.broker.now_ms + 5_000);
+        harness.run();
+        delivered = harness.delivered();
+    }
+    assert_eq!((harness.depth("q"), harness.depth("ActiveMQ.DLQ")), (0, 5));
+    harness.subscribe(B, 1, "ActiveMQ.DLQ");
+    harness.run();
+    let letters = harness.delivered();
+    let cause = header(&letters[0].message, "dlqDeliveryFailureCause");
+    assert!(cause.is_some_and(|it| it.contains("duplicate check")));
 }
 
 #[test]

@@ -94,6 +94,8 @@ pub(crate) struct Failed {
     has_resting: bool,
     /// Further waiting messages, whose counts and times only the store has.
     pub(crate) parked: SequenceSet,
+    /// How often the duplicate checks of clients have rejected each message. A new master counts from zero.
+    rejections: BTreeMap<u64, u8>,
 }
 
 /// A read under way. The memory for its answer is reserved.
@@ -114,6 +116,21 @@ impl Failed {
 
     pub(crate) fn note(&mut self, sequence: u64, counts: Counts) {
         self.counts.insert(sequence, counts);
+    }
+
+    /// Counts a rejection as a duplicate, and returns the message's total. At most `failed_max` totals are kept.
+    pub(crate) fn count_rejection(&mut self, sequence: u64, failed_max: usize) -> u8 {
+        if self.rejections.len() >= failed_max && !self.rejections.contains_key(&sequence) {
+            // The oldest is the most likely to have left the feed. The others still reach their limit.
+            self.rejections.pop_first();
+        }
+        let total = self.rejections.entry(sequence).or_default();
+        *total = total.saturating_add(1);
+        *total
+    }
+
+    pub(crate) fn forget_rejections(&mut self, sequence: u64) {
+        self.rejections.remove(&sequence);
     }
 
     /// Stored messages that the store has counts of.
