@@ -3,6 +3,7 @@
 import itertools
 import subprocess
 import time
+from pathlib import Path
 
 import pytest
 
@@ -412,3 +413,18 @@ def test_policy_dead_letters_rejected_duplicates(jvm, kind, tmp_path):
         scenario.send()
         assert worker.receive() == [1]
         assert scenario.dead_letters() == [0]
+
+
+@pytest.mark.matrix
+def test_policy_trusts_the_order_of_a_batch_of_mixed_priorities(
+    jvm: subprocess.Popen[str], kind: str, tmp_path: Path
+) -> None:
+    policies = POLICIES.replace("[[policy]]", "[[policy]]\ntrust_delivery_order = true")
+    with Broker(tmp_path, policies) as broker, Scenario(jvm, broker, f"{kind}://work", SIZES["small"]) as scenario:
+        worker = scenario.start_worker("CLIENT")
+        for priority in (4, 1, 4, 7):
+            scenario.send(priority=priority)
+        worker.await_prefetched(4)
+        assert worker.receive(3) == [0, 1, 2]
+        worker.finish()
+        assert scenario.remaining() == [3]

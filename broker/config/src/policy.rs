@@ -241,6 +241,9 @@ settings! {
     /// Dead-letter messages that a `failover:` client rejects as duplicates, instead of redelivering them;
     /// unless this is set, a C++ or .NET client's third rejection makes a dead letter
     dead_letter_duplicates: bool => dead_letter_duplicates, "false", "";
+    /// Declare that no JMS consumer sets `messagePrioritySupported`, so that an acknowledged batch of mixed priorities is
+    /// removed at once; a consumer that sets it can then lose messages
+    trust_delivery_order: bool => trust_delivery_order, "false", "";
     /// Dead-letter messages that a non-durable subscriber misses because of a pending limit, or because they expire while waiting
     dead_letter_dropped: bool => dead_letter_dropped, "false", "";
     /// Dead-letter a message that has crashed its consumer this many times, and at least 4; 0 means never

@@ -248,6 +248,8 @@ settings! {
     /// Whether a message that a JMS client rejects as a duplicate is dead-lettered instead of redelivered.
     /// Unless a rule sets it, that happens at the third rejection by a client whose check cannot be passed.
     dead_letter_duplicates: bool = false;
+    /// Declares that no JMS consumer sorts its prefetched messages by priority.
+    trust_delivery_order: bool = false;
     /// Whether the messages that a non-durable subscriber misses through a pending limit or expiry are dead-lettered.
     dead_letter_dropped: bool = false;
     /// A message is rejected when so many connections were lost with it, the last with it alone; 0 means never.

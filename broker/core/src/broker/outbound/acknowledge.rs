@@ -163,9 +163,11 @@ impl Broker {
                 return Ok(safe);
             }
         }
+        let order = self.order_of(key, acknowledge.delivery);
         let (subscription, now_ms) = (&mut self.clients.subscriptions[key], self.now_ms);
         let outstanding = &subscription.outstanding;
         let ranges = subscription.ranges.get_or_insert_default();
+        ranges.order = order;
         let meant = if details.purpose == Purpose::LocalRedelivery {
             ranges.note_local_redelivery(&claim, outstanding);
             return Ok(Safe::Now);
@@ -173,7 +175,11 @@ impl Broker {
             let meant = ranges.accept_in_transaction(&claim, held, outstanding, now_ms);
             meant.ok_or(Refusal::DeliveryUnknown)?
         } else if is_accepted {
-            ranges.accept(&claim, outstanding, now_ms)
+            let finished = ranges.accept(&claim, outstanding, now_ms);
+            if ranges.sorts_by_priority() {
+                self.redeliveries.sorting.insert(subscription.connection);
+            }
+            finished
         } else {
             if acknowledge.disposition == Disposition::Expired {
                 ranges.note_expiry();

@@ -21,7 +21,7 @@ use crate::broker::{Broker, LoadFor};
 use crate::keyspace::format;
 use crate::keyspace::{NUMBER_MAX, failure};
 use crate::policy::Policy;
-use crate::state::connection::ranges::DOUBT_MS;
+use crate::state::connection::ranges::{DOUBT_MS, Order};
 use crate::state::connection::{Connection, Source, Subscription};
 use crate::state::discard::RemovalReason;
 use crate::state::entry::{Entry, Held};
@@ -84,6 +84,8 @@ pub(in crate::broker) struct Redeliveries {
     doubts: BTreeSet<Key<Subscription>>,
     /// Feeds with messages that a client keeps rejecting as duplicates, and until when that is reported.
     pub(in crate::broker) rejected: BTreeMap<Key<Feed>, u64>,
+    /// Connections whose client was seen to sort by priority, which it then does for all of its consumers.
+    pub(super) sorting: BTreeSet<Key<Connection>>,
     parking: Parking,
     /// Feeds whose due messages stay in the store until memory is free.
     unread: BTreeSet<Key<Feed>>,
@@ -147,12 +149,30 @@ impl Broker {
         Some(safe.max(self.consume(key, entry, removal.by(subscription))))
     }
 
+    /// What may be assumed about the order of a JMS consumer's batch that ends at `last`.
+    pub(super) fn order_of(&self, key: Key<Subscription>, last: DeliveryId) -> Order {
+        let consumer = &self.clients.subscriptions[key];
+        let entry = consumer.outstanding.get(&last);
+        let source = entry.map_or(consumer.source, |it| consumer.source_of(it));
+        let is_trusted =
+            matches!(source, Source::Feed(feed) if self.feeds[feed].policy.trust_delivery_order);
+        if is_trusted && !self.redeliveries.sorting.contains(&consumer.connection) {
+            Order::Trusted
+        } else {
+            Order::MaySort
+        }
+    }
+
     /// Redelivers the deliveries that a JMS consumer's acknowledgements did not identify in time.
     pub(super) fn end_doubts(&mut self, effects: &mut Vec<Effect>) {
         let now_ms = self.now_ms;
         self.redeliveries
             .rejected
             .retain(|_, until_ms| *until_ms > now_ms);
+        let connections = &self.clients.connections;
+        self.redeliveries
+            .sorting
+            .retain(|key| connections.get(*key).is_some());
         for key in std::mem::take(&mut self.redeliveries.doubts) {
             self.review_doubt(key, effects);
         }

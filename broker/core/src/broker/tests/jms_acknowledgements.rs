@@ -1,5 +1,7 @@
 //! Tests of stale, ambiguous and duplicate-rejecting JMS acknowledgements.
 
+use replicamq_proto::store::v1::Message;
+
 use super::harness::*;
 use crate::jms::{Details, Purpose};
 use crate::message::header::header;
@@ -185,6 +187,49 @@ fn an_unidentified_interior_frees_credit_and_is_redelivered_later() {
     harness.tick(start_ms + DOUBT_MS);
     harness.run();
     assert_eq!(harness.bodies(), ["1", "2"]);
+}
+
+/// D has prefetched four messages, of which a client that sorts would take the second last.
+fn with_mixed_priorities(trust_delivery_order: bool) -> (Harness, Vec<Delivery>) {
+    let mut harness = Harness::connected(limited(&Settings {
+        trust_delivery_order: Some(trust_delivery_order),
+        ..Settings::default()
+    }));
+    consume(&mut harness, "ID:d");
+    let delivered = send_priorities(&mut harness, "q");
+    (harness, delivered)
+}
+
+fn send_priorities(harness: &mut Harness, queue: &str) -> Vec<Delivery> {
+    for priority in [4, 1, 4, 7] {
+        let message = Message {
+            priority,
+            ..message(&format!("/queue/{queue}"), "job")
+        };
+        harness.send_with(A, message, |_| {});
+    }
+    harness.run();
+    harness.delivered()
+}
+
+#[test]
+fn a_policy_removes_a_batch_of_mixed_priorities() {
+    for (is_trusted, depth) in [(false, 2), (true, 1)] {
+        let (mut harness, all) = with_mixed_priorities(is_trusted);
+        acknowledge(&mut harness, &[&all[0], &all[1], &all[2]], |_, _| {});
+        assert_eq!(harness.depth("q"), depth);
+    }
+}
+
+#[test]
+fn the_order_of_a_connection_that_was_seen_to_sort_is_not_trusted() {
+    let (mut harness, all) = with_mixed_priorities(true);
+    acknowledge(&mut harness, &[&all[3], &all[0]], |_, _| {});
+    harness.unsubscribe(D, 1);
+    harness.subscribe_with(D, 2, "other", |subscribe| subscribe.keeps_aborted = true);
+    let all = send_priorities(&mut harness, "other");
+    acknowledge(&mut harness, &[&all[0], &all[3], &all[2]], |_, _| {});
+    assert_eq!(harness.depth("other"), 2);
 }
 
 fn reject_duplicate(harness: &mut Harness, delivery: &Delivery, keeps_producer_id: bool) {

@@ -12,6 +12,7 @@
 //! | An end is not a current delivery | The other end |
 //! | The counts cover all that the client can have taken | All of that |
 //! | The count fits the range | Those that nothing can have overtaken |
+//! | The same, under `trust_delivery_order` | The range: priorities are ignored |
 //! | From a client that is known to sort by priority | Those that it must have taken before the last |
 //! | Any other | The ends |
 //!
@@ -23,6 +24,8 @@ mod refused;
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::ops::RangeInclusive;
+
+use replicamq_proto::store::v1::Message;
 
 use self::refused::Refused;
 use crate::api::ids::DeliveryId;
@@ -123,6 +126,15 @@ struct Doubt {
     may_overcount: bool,
 }
 
+/// What the broker assumes about the order in which the client gives messages to its application.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Order {
+    #[default]
+    MaySort,
+    /// The policy `trust_delivery_order` says that it is the broker's order.
+    Trusted,
+}
+
 /// The acknowledgement history of one consumer.
 #[derive(Debug, Default)]
 pub(crate) struct Ranges {
@@ -135,6 +147,7 @@ pub(crate) struct Ranges {
     withdrawn_level: Option<usize>,
     pub(crate) refused: Refused,
     sorts_by_priority: bool,
+    pub(crate) order: Order,
     /// It acknowledges ranges in transactions, so it does not reorder.
     is_transacted: bool,
     /// The client has given up deliveries that could not be identified.
@@ -153,6 +166,16 @@ impl Ranges {
     /// The delivery up to which the client has probably finished, while there is a doubt.
     pub(crate) fn passed(&self) -> Option<DeliveryId> {
         self.doubt.passed
+    }
+
+    /// Whether an acknowledgement has shown that the client sorts by priority.
+    pub(crate) fn sorts_by_priority(&self) -> bool {
+        self.sorts_by_priority
+    }
+
+    /// Whether priorities cannot have changed the client's order.
+    fn ignores_priorities(&self) -> bool {
+        self.order == Order::Trusted && !self.sorts_by_priority && self.delayed_to.is_none()
     }
 
     /// When [`withdraw`](Self::withdraw) is due.
@@ -288,6 +311,14 @@ impl Ranges {
         last: DeliveryId,
         outstanding: &Outstanding,
     ) -> Vec<DeliveryId> {
+        let ignores_priorities = self.ignores_priorities();
+        let level = |message: &Message| {
+            if ignores_priorities {
+                0
+            } else {
+                level(message)
+            }
+        };
         let last_message = &outstanding[&last].message;
         let precedes =
             |(_, entry): &(&DeliveryId, &Entry)| level(&entry.message) <= level(last_message);
@@ -300,6 +331,8 @@ impl Ranges {
             }
             let overtakers = if Some(last) <= self.shuffled_to {
                 outstanding.range((Excluded(last), Unbounded)).count()
+            } else if ignores_priorities {
+                0
             } else {
                 overtakers(last, outstanding).count()
             };

@@ -102,6 +102,29 @@ impl Consumer {
 }
 
 #[test]
+fn a_trusted_order_removes_a_fitting_range_unless_the_client_has_reordered() {
+    let trusted = |traits| {
+        let mut consumer = Consumer::new(traits, &[4, 1, 4, 7, 4, 1, 4, 7]);
+        consumer.ranges.order = Order::Trusted;
+        consumer
+    };
+    for traits in [CURRENT, OLD, DUPS_OK] {
+        assert_eq!(trusted(traits).accept(&[1, 2, 3]), [1, 2, 3]);
+        assert_eq!(trusted(traits).accept(&[1, 2, 5]), [1, 5]);
+    }
+    let mut sorting = trusted(CURRENT);
+    sorting.accept(&[4, 1]);
+    assert!(!sorting.accept(&[3, 8, 5, 7]).contains(&6));
+
+    let mut recovered = trusted(CURRENT);
+    let claim = recovered.claim(&[1, 2]);
+    recovered
+        .ranges
+        .note_local_redelivery(&claim, &recovered.outstanding);
+    assert_eq!(recovered.accept(&[1, 2, 3]), [1, 3]);
+}
+
+#[test]
 fn an_acknowledgement_removes_only_what_it_proves() {
     #[track_caller]
     fn check(traits: Traits, priorities: &[u32], taken: &[u64], removed: &[u64]) {
