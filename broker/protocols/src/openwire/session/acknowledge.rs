@@ -93,9 +93,7 @@ impl Session {
             subscription,
             first: (!is_one).then_some(first),
             delivery: last,
-            count: u32::try_from(ack.message_count)
-                .ok()
-                .filter(|count| *count > 0 && !is_one),
+            count: count_of(ack).filter(|_| !is_one),
             absent,
             disposition,
             cause: ack.poison_cause.as_ref().map(ToString::to_string),
@@ -226,6 +224,11 @@ impl Session {
             });
         }
     }
+}
+
+fn count_of(ack: &MessageAck) -> Option<u32> {
+    let count = u32::try_from(ack.message_count).ok();
+    count.filter(|count| *count > 0)
 }
 
 fn text(id: &MessageId) -> String {
