@@ -286,9 +286,9 @@ impl Broker {
             Target::Topic(topic) => self.topics[topic].shared.iter().copied().collect(),
             Target::Queue(_) => Vec::new(),
         };
-        consumers.retain(|key| match self.clients.subscriptions[*key].source {
-            Source::Feed(feed) if shares.contains(&feed) => true,
-            source => source.is_of(target),
+        consumers.retain(|key| {
+            let source = self.clients.subscriptions[*key].source;
+            source.is_of(target) || matches!(source, Source::Feed(feed) if shares.contains(&feed))
         });
         for key in consumers {
             self.end_drain(key, effects);

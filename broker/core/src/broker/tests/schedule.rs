@@ -509,8 +509,8 @@ fn consume_listing(harness: &mut Harness, receipt: Receipt, step_ms: u64) -> Str
 fn a_listing_follows_a_slow_consumer_that_cancels_a_job_meanwhile() {
     let mut harness = with_seven_jobs(three_to_a_queue(), in_hours);
     let listing = harness.ask("BROWSE", &[("reply-to", "/queue/answers")]);
-    let first = harness.deliveries[0].message.clone();
-    let job = header(&first, "scheduledJobId").unwrap();
+    let first = harness.deliveries[0].clone();
+    let job = header(&first.message, "scheduledJobId").unwrap();
     let removal = harness.ask("REMOVE", &[("scheduledJobId", job)]);
     assert!(harness.has_receipt(removal) && !harness.has_receipt(listing));
     let all = harness.ask("REMOVEALL", &[]);

@@ -170,7 +170,7 @@ fn from_source(
                 subscribe.priority = clamp_priority(value.parse().map_err(invalid)?);
             }
             Some((name, _)) if compatibility.selects(Difference::AmqpUnknownOption) => {
-                check_ignored_option(name)?
+                check_ignored_option(name)?;
             }
             Some(_) | None => {}
         }
