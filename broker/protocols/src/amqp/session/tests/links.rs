@@ -69,7 +69,8 @@ fn a_subscription_to_a_temporary_topic_can_be_shared_but_not_durable() {
     let created = rig.say(
         r#"attach["l" 0 false 0 0 source[] target[_ 0 :link-detach _ true _ :temporary-topic] _ _ 0]"#,
     );
-    let topic = created[0]
+    let created = created.concat();
+    let topic = created
         .split('"')
         .find(|it| it.starts_with("temp-topic://"))
         .unwrap();
