@@ -34,6 +34,7 @@ class Outcome:
     failed_commits: int
     broken_connections: int
     # From the start of the traffic, or from the reconnection, until the last message was finished.
+    # Clock.java measures it, and leaves out the time for which the machine is overloaded.
     drain_seconds: float
 
 

@@ -17,7 +17,7 @@ from support.java.maven import JAKARTA, JAVAX, JVM_OPTIONS, resolve
 
 SOURCES = Path(__file__).resolve().parents[1] / "java/applications"
 QPID = "org.apache.qpid:qpid-jms-client:2.10.0"
-RESPONSE_SECONDS = 400
+RESPONSE_SECONDS = 800
 
 # The outcome for each seed and scenario.
 Outcomes = dict[tuple[int, str], Outcome]

@@ -21,7 +21,8 @@ final class Application {
     /** Longer than the seven attempts, one second apart, that ActiveMQ's client makes with one message. */
     private static final int IDLE_SECONDS = 12;
     private static final int REPLY_SECONDS = 4;
-    private static final int LIMIT_SECONDS = 90;
+    private static final int COLLECT_SECONDS = 2;
+    private static final int LIMIT_SECONDS = 60;
     private static final long POLL_MILLIS = 250;
 
     interface Action {
@@ -36,7 +37,6 @@ final class Application {
     private final List<Link> links = new ArrayList<>();
     private final List<Receiver> receivers = new ArrayList<>();
     private final List<Thread> loops = new ArrayList<>();
-    private volatile boolean isClosing;
     private int sent;
 
     Application(Shape shape, String name, String address, boolean expectsRestart) throws JMSException {
@@ -90,13 +90,13 @@ final class Application {
             sendNext();
         }
         restarted.await();
-        long start = System.nanoTime();
+        long start = Clock.millis();
         await(() -> links.stream().allMatch(link -> link.reconnections() > 0) || hasPassed(start, LIMIT_SECONDS));
     }
 
     /** Sends the measured traffic, and returns the outcome as JSON. */
     String finish(int trafficSeconds) throws JMSException, InterruptedException {
-        long start = System.nanoTime();
+        long start = Clock.millis();
         for (int i = 0; i < trafficSeconds * shape.rate(); i++) {
             await(() -> links.stream().allMatch(Link::isUp) || hasPassed(start, LIMIT_SECONDS));
             sendNext();
@@ -130,7 +130,7 @@ final class Application {
     /** Runs the action again and again in a thread of its own, until the application closes. */
     void repeat(Action action) {
         Thread thread = new Thread(() -> {
-            while (!isClosing) {
+            while (!tally.isClosing()) {
                 if (!attempt("poll", action)) {
                     attempt("pause", () -> Thread.sleep(POLL_MILLIS));
                 }
@@ -142,8 +142,9 @@ final class Application {
 
     /** Lets the current units of work end first, as a container does. */
     private void close() throws InterruptedException {
-        isClosing = true;
-        long start = System.nanoTime();
+        tally.beginClosing();
+        senders.threads.shutdownNow();
+        long start = Clock.millis();
         await(() -> loops.stream().noneMatch(Thread::isAlive) || hasPassed(start, IDLE_SECONDS));
         for (Link link : links) {
             Thread closing = new Thread(() -> attempt("close", link.connection::close));
@@ -168,8 +169,8 @@ final class Application {
                 }));
             }
             connection.start();
-            long start = System.nanoTime();
-            await(() -> hasPassed(start, tally.missing() == 0 ? 1 : IDLE_SECONDS));
+            long start = Clock.millis();
+            await(() -> hasPassed(start, tally.missing() == 0 ? COLLECT_SECONDS : IDLE_SECONDS));
         } finally {
             connection.close();
         }
@@ -177,7 +178,7 @@ final class Application {
 
     /** Records the failure of a unit of work. The one that a restart interrupts may fail on any broker. */
     void failed(Channel channel, String activity, Exception failure) {
-        boolean isCounted = shape.isTransactional() && !channel.mayHaveMetRestart() && !isClosing;
+        boolean isCounted = shape.isTransactional() && !channel.mayHaveMetRestart() && !tally.isClosing();
         if (isCounted) {
             tally.commitFailed();
         }
@@ -200,7 +201,7 @@ final class Application {
     }
 
     private static boolean hasPassed(long since, int seconds) {
-        return System.nanoTime() - since > TimeUnit.SECONDS.toNanos(seconds);
+        return Clock.millis() - since >= TimeUnit.SECONDS.toMillis(seconds);
     }
 
     private static void await(BooleanSupplier condition) throws InterruptedException {

@@ -40,7 +40,11 @@ public final class Applications {
         ProcessHandle.current().parent().orElseThrow().onExit().thenRun(() -> Runtime.getRuntime().halt(1));
         try {
             List<Shape> shapes = Arrays.stream(arguments).skip(1).map(Shape::parse).toList();
-            watchDeadLetters(arguments[0]);
+            Connection connection = Provider.connect(arguments[0], -1, false);
+            Provider.disableDuplicateCheck(connection);
+            watchDeadLetters(connection);
+            connection.start();
+            Clock.start(connection);
             while (true) {
                 run(arguments[0], shapes, command().split(" ")[1]);
             }
@@ -96,9 +100,7 @@ public final class Applications {
         System.out.println(outcomes);
     }
 
-    private static void watchDeadLetters(String address) throws JMSException {
-        Connection connection = Provider.connect(address, -1, false);
-        Provider.disableDuplicateCheck(connection);
+    private static void watchDeadLetters(Connection connection) throws JMSException {
         Session session = connection.createSession(false, Session.AUTO_ACKNOWLEDGE);
         session.createConsumer(session.createQueue("ActiveMQ.DLQ"), "program = '" + ID + "'").setMessageListener(message -> {
             try {
@@ -110,6 +112,5 @@ public final class Applications {
                 throw new IllegalStateException(failure);
             }
         });
-        connection.start();
     }
 }

@@ -157,7 +157,7 @@ final class Receiver {
         try {
             channel.commit(batch);
         } catch (Exception failure) {
-            if (channel.wasInterrupted()) {
+            if (channel.wasInterrupted() || application.tally.isClosing()) {
                 application.tally.inDoubt(numbers);
             }
             throw failure;

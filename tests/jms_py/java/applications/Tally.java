@@ -16,9 +16,10 @@ final class Tally {
     private final BitSet dead = new BitSet();
     private final BitSet remaining = new BitSet();
     private final BitSet answered = new BitSet();
+    private boolean isClosing;
     private int repeats;
     private int failedCommits;
-    private long lastActivity = System.nanoTime();
+    private long lastActivity = Clock.millis();
     private long lastProgress = lastActivity;
 
     Tally(Shape shape) {
@@ -26,13 +27,22 @@ final class Tally {
     }
 
     synchronized void confirmed(int number) {
-        confirmed.set(number);
-        lastActivity = System.nanoTime();
+        confirmed.set(number, !isClosing);
+        lastActivity = Clock.millis();
+    }
+
+    /** A send that is confirmed from now on may come too late to be collected, so it is not expected. */
+    synchronized void beginClosing() {
+        isClosing = true;
+    }
+
+    synchronized boolean isClosing() {
+        return isClosing;
     }
 
     /** Returns the number of this attempt, from 1. */
     synchronized int delivered(int number) {
-        lastActivity = System.nanoTime();
+        lastActivity = Clock.millis();
         inDoubt.clear(number);
         return attempts.merge(number, 1, Integer::sum);
     }
@@ -58,7 +68,7 @@ final class Tally {
     }
 
     private void settle(BitSet outcome, int number) {
-        lastActivity = System.nanoTime();
+        lastActivity = Clock.millis();
         if (!finished.get(number) && !dead.get(number)) {
             lastProgress = lastActivity;
         }
@@ -67,7 +77,7 @@ final class Tally {
 
     synchronized void answered(int number) {
         answered.set(number);
-        lastActivity = System.nanoTime();
+        lastActivity = Clock.millis();
     }
 
     synchronized void commitFailed() {
@@ -80,7 +90,7 @@ final class Tally {
     }
 
     synchronized void noteActivity() {
-        lastActivity = System.nanoTime();
+        lastActivity = Clock.millis();
     }
 
     synchronized long lastActivity() {
@@ -113,7 +123,7 @@ final class Tally {
                 unanswered(),
                 failedCommits,
                 breaks,
-                Math.max(0, lastProgress - start) / 1e9);
+                Math.max(0, lastProgress - start) / 1e3);
     }
 
     private static BitSet without(BitSet all, BitSet... others) {
