@@ -190,28 +190,30 @@ fn the_next_branch_releases_a_deferred_end_whose_sequel_ends_the_replay() {
 /// Every order of three threads' `start`, send and `end`.
 #[test]
 fn only_branches_that_start_before_the_first_interleaved_command_are_lost() {
-    for code in 0..3_usize.pow(9) {
-        let order: Vec<usize> = (0..9).map(|at| code / 3_usize.pow(at) % 3).collect();
-        if (0..3).any(|thread| order.iter().filter(|it| **it == thread).count() != 3) {
+    for code in 0..3_i32.pow(9) {
+        let order: Vec<i32> = (0..9).map(|at| code / 3_i32.pow(at) % 3 + 1).collect();
+        let count = |numbers: &[i32], number| numbers.iter().filter(|it| **it == number).count();
+        if (1..=3).any(|number| count(&order, number) != 3) {
             continue;
         }
         let mut talk = reconnected();
-        let (mut steps, mut is_lost) = ([0; 3], [false; 3]);
+        let (mut written, mut lost) = (Vec::new(), Vec::new());
         let (mut latest, mut is_proven) = (0, false);
-        for (command, &thread) in (10..).zip(&order) {
-            let number = [1, 2, 3][thread];
-            match steps[thread] {
+        for (command, &number) in (10..).zip(&order) {
+            let earlier = count(&written, number);
+            match earlier {
                 0 => {
                     talk.start(command, number);
-                    (latest, is_lost[thread]) = (thread, !is_proven);
+                    latest = number;
+                    lost.extend((!is_proven).then_some(number));
                 }
                 1 => _ = talk.says(sent(command, branch(number))),
                 _ => _ = talk.says(step(command, END, branch(number))),
             }
-            is_proven |= thread != latest;
-            let is_stored = steps[thread] == 1 && !is_lost[thread];
+            is_proven |= number != latest;
+            let is_stored = earlier == 1 && !lost.contains(&number);
             assert_eq!(talk.is_accepted(), is_stored, "{order:?}");
-            steps[thread] += 1;
+            written.push(number);
         }
         // Only the last `end` of an uninterleaved order still waits.
         assert_eq!(talk.gets().len(), 2 + usize::from(is_proven), "{order:?}");
