@@ -1,7 +1,7 @@
 ##@ Simulation and fault injection
 
 # Every target of this file that compiles the workspace is listed here, or depends on one that does.
-sim sim-resize sim-jms sim-history sim-network sim-sites disk model: claim-build-directory
+sim sim-resize sim-jms sim-progress sim-history sim-network sim-sites disk model: claim-build-directory
 
 nemesis soak: BIN = $(RELEASE_BIN)
 soak: DEPS = tests
@@ -17,6 +17,10 @@ sim-resize: ## simulate a cluster that grows and shrinks under faults, with the 
 .PHONY: sim-jms
 sim-jms: ## simulate a cluster whose consumers behave like ActiveMQ's Java client, with the same variables as sim
 	@cargo sim --locked -- --exact every_seed_removes_only_what_java_clients_finished
+
+.PHONY: sim-progress
+sim-progress: ## simulate busy Java applications with shared connections and XA, with the same variables as sim
+	@cargo sim --locked -- --exact every_seed_lets_busy_java_applications_recover
 
 .PHONY: sim-history
 sim-history: ## simulate a cluster whose destinations keep their history, with the same variables as sim

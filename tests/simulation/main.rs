@@ -5,6 +5,7 @@
 //! `FROM=5000` from another one on; `make sim SEED=17` shows one seed's history.
 //! `make sim-network` does the same for networks of brokers, and `make sim-resize` for clusters that change their size.
 //! `make sim-sites` runs a primary site and its standby site, and `make sim-jms` a cluster with Java clients.
+//! `make sim-progress` checks that busy Java applications recover from the faults.
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use replicamq_simulation::faults::RESIZE_STEPS;
 use replicamq_simulation::pace::Since;
 use replicamq_simulation::plan::{FAULTS, Fault};
 use replicamq_simulation::simulation::{
-    CLUSTER, HISTORY, JMS, NETWORK, Outcome, RESIZING, SITES, Suite, drill,
+    CLUSTER, HISTORY, JMS, NETWORK, Outcome, PROGRESS, RESIZING, SITES, Suite, drill,
 };
 use replicamq_simulation::sites::steps::STEPS;
 use replicamq_simulation::slow::{self, Slowness};
@@ -26,6 +27,7 @@ const HISTORY_SEEDS: u64 = 60;
 const NETWORK_SEEDS: u64 = 200;
 const RESIZING_SEEDS: u64 = 100;
 const JMS_SEEDS: u64 = 200;
+const PROGRESS_SEEDS: u64 = 40;
 const SITES_SEEDS: u64 = 150;
 /// Runs of each drill, unless `DRILLS` is set.
 const DRILLS: u64 = 3;
@@ -54,6 +56,7 @@ fn a_seed_gives_one_history_of_two_sites() {
 #[test]
 fn a_seed_gives_one_history_with_java_clients() {
     assert_deterministic(JMS, 2);
+    assert_deterministic(PROGRESS, 1);
 }
 
 fn assert_deterministic(Suite { simulate, .. }: Suite, seeds: u64) {
@@ -296,6 +299,25 @@ fn every_seed_removes_only_what_java_clients_finished() {
             jms.stale_ranges,
             jms.suppressed,
             jms.failed_commits,
+        ];
+        assert!(cases.into_iter().all(|count| count > 0), "{jms:?}");
+    }
+}
+
+#[test]
+fn every_seed_lets_busy_java_applications_recover() {
+    let Some(batch) = run_batch(PROGRESS, PROGRESS_SEEDS) else {
+        return;
+    };
+    let jms = batch.figures.jms;
+    tell(&format!("{jms:?}"));
+    if batch.seeds >= PROGRESS_SEEDS {
+        let cases = [
+            jms.stale_ranges,
+            jms.dropped_copies,
+            jms.closes,
+            jms.committed_branches,
+            jms.branches_taken_for_replays,
         ];
         assert!(cases.into_iter().all(|count| count > 0), "{jms:?}");
     }

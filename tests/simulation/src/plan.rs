@@ -255,6 +255,8 @@ pub struct ClientPlan {
     pub mortal_ppm: u32,
     /// Java clients replace the consumers, and messages have JMS ids and mixed priorities.
     pub is_jms: bool,
+    /// How long producers keep their rate after the faults have stopped.
+    pub traffic_after_faults_us: u64,
 }
 
 impl Plan {
@@ -381,6 +383,7 @@ impl Plan {
                 hold_ppm: 10_000,
                 mortal_ppm: 0,
                 is_jms: false,
+                traffic_after_faults_us: 0,
             },
             turn_us: (10, 300),
             skew_ppm: 1_000,
@@ -592,5 +595,6 @@ pub(crate) fn clients(random: &mut Random) -> ClientPlan {
         hold_ppm: random.pick(&[0, 100_000, 800_000]),
         mortal_ppm: random.pick(&[0, 0, 100_000]),
         is_jms: false,
+        traffic_after_faults_us: 0,
     }
 }

@@ -72,7 +72,14 @@ pub fn simulate_sites(seed: u64, text: bool) -> Outcome {
 /// Runs a seed with Java clients as consumers.
 #[must_use]
 pub fn simulate_jms(seed: u64, text: bool) -> Outcome {
-    let mut cluster = JmsCluster::new(seed, text);
+    run_jms(seed, JmsCluster::new(seed, text))
+}
+
+fn simulate_progress(seed: u64, text: bool) -> Outcome {
+    run_jms(seed, JmsCluster::busy(seed, text))
+}
+
+fn run_jms(seed: u64, mut cluster: JmsCluster) -> Outcome {
     let ended = catch_unwind(AssertUnwindSafe(|| cluster.run()));
     outcome(seed, cluster.into_world(), ended)
 }
@@ -164,6 +171,12 @@ pub const SITES: Suite = Suite {
 pub const JMS: Suite = Suite {
     simulate: simulate_jms,
     target: "sim-jms",
+};
+
+/// One cluster with busy Java applications that share their connections and use XA.
+pub const PROGRESS: Suite = Suite {
+    simulate: simulate_progress,
+    target: "sim-progress",
 };
 
 impl Suite {

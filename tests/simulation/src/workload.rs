@@ -52,6 +52,17 @@ impl World {
         }
     }
 
+    /// Whether producers still send at their usual rate.
+    pub(crate) fn has_traffic(&self) -> bool {
+        match self.phase {
+            Phase::Faulty => true,
+            Phase::Healing { since_us } | Phase::Joining { since_us } => {
+                self.now_us - since_us < self.plan.clients.traffic_after_faults_us
+            }
+            Phase::Done => false,
+        }
+    }
+
     /// After the faults: is all well?
     pub fn look(&mut self) {
         let (Phase::Healing { since_us } | Phase::Joining { since_us }) = self.phase else {
@@ -62,7 +73,7 @@ impl World {
             return;
         }
         let waited_us = self.now_us - since_us;
-        if matches!(self.phase, Phase::Joining { .. }) && self.joined() {
+        if matches!(self.phase, Phase::Joining { .. }) && !self.has_traffic() && self.joined() {
             self.finish();
             return;
         }

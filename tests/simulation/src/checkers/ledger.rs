@@ -236,6 +236,13 @@ impl Ledger {
         unit.is_asked = unit.ends != Ends::Abort;
     }
 
+    /// A producer learns whether a unit has committed. Returns false if the log contradicts that.
+    pub(crate) fn conclude(&mut self, unit: usize, is_committed: bool) -> bool {
+        self.units[unit].is_asked = is_committed;
+        self.messages(unit)
+            .all(|message| self.sent[message].stored[0].is_some() == is_committed)
+    }
+
     /// A receipt that says this.
     pub fn promise(&mut self, promise: Promise) -> Receipt {
         let receipt = Receipt(u64::try_from(self.promises.len()).expect("64 bits"));

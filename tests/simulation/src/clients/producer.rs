@@ -153,6 +153,7 @@ impl World {
         let may_send = match self.phase {
             Phase::Faulty => self.may_send(),
             Phase::Healing { .. } => units.is_empty(),
+            Phase::Joining { .. } if self.has_traffic() => self.may_send(),
             Phase::Joining { .. } => !self.producer(client).bade_farewell && units.is_empty(),
             Phase::Done => false,
         };

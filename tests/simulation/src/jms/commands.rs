@@ -1,52 +1,61 @@
-//! The OpenWire commands of a connection with one session and one consumer.
+//! The OpenWire commands of one connection, and the state that its client replays after a reconnection.
+
+use std::collections::BTreeMap;
 
 use replicamq_protocols::openwire::{
-    BaseCommand, ConnectionInfo, ConsumerId, ConsumerInfo, Destination, DestinationType,
-    LocalTransactionId, MessageAck, RemoveInfo, SessionInfo, Structure, TransactionId,
-    TransactionInfo,
+    BaseCommand, ConnectionId, ConnectionInfo, ConsumerId, ConsumerInfo, Destination,
+    DestinationType, LocalTransactionId, Message, MessageAck, MessageId, MessageType, ProducerId,
+    ProducerInfo, RemoveInfo, Response, SessionId, SessionInfo, Structure, TransactionId,
+    TransactionInfo, XaTransactionId,
 };
 
 use crate::checkers::ledger::Feed;
+use crate::random::Random;
 
 /// As `lastDeliveredSequenceId`, this leaves open what the application has received.
 const UNKNOWN_DELIVERY: i64 = -2;
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Operation {
     Begin = 0,
-    Commit = 2,
+    Prepare = 1,
+    CommitOnePhase = 2,
+    CommitTwoPhase = 3,
     Rollback = 4,
+    End = 7,
+}
+
+/// The commands of a transaction since its last `start`. The client records no acknowledgements.
+#[derive(Debug, Default)]
+struct Recorded {
+    commands: Vec<Structure>,
+    /// The last request, while it has no response.
+    unanswered: Option<Operation>,
 }
 
 #[derive(Debug)]
 pub(super) struct Commands {
     pub(super) outbox: Vec<Structure>,
-    pub(super) consumer: ConsumerId,
-    destination: Destination,
-    prefetch: i32,
-    /// The command that began the open transaction.
-    begun: Option<TransactionInfo>,
+    connection: ConnectionId,
+    /// Sessions, producers and consumers.
+    resources: Vec<Structure>,
+    transactions: BTreeMap<TransactionId, Recorded>,
     last_command: i32,
+    has_connected: bool,
 }
 
 impl Commands {
-    pub(super) fn new(name: &str, feed: Feed, prefetch: i32) -> Self {
-        let kind = match feed {
-            Feed::Durable(_) => DestinationType::Topic,
-            Feed::Queue(_) | Feed::Letters => DestinationType::Queue,
-        };
-        let address = feed.address();
-        let (_, physical_name) = address.rsplit_once('/').expect("an address has a prefix");
+    /// The id of the `ConnectionInfo`.
+    pub(super) const CONNECT: i32 = 1;
+
+    pub(super) fn new(name: &str) -> Self {
         Self {
             outbox: Vec::new(),
-            consumer: format!("ID:{name}:1:1").as_str().into(),
-            destination: Destination {
-                kind,
-                physical_name: physical_name.into(),
-            },
-            prefetch,
-            begun: None,
-            last_command: 0,
+            connection: format!("ID:{name}").as_str().into(),
+            resources: Vec::new(),
+            transactions: BTreeMap::new(),
+            last_command: Self::CONNECT,
+            has_connected: false,
         }
     }
 
@@ -58,93 +67,214 @@ impl Commands {
         }
     }
 
-    /// Restores the client's state on a new socket. Returns the id of the subscription's request.
-    pub(super) fn restore(&mut self) -> i32 {
+    /// Replaces the outbox with the replay for a new socket. Transactions come in no particular order.
+    pub(super) fn restore(&mut self, random: &mut Random) {
         let connection = ConnectionInfo {
-            failover_reconnect: self.last_command > 0,
-            base: self.base(true),
-            connection_id: Some(self.consumer.session().connection()),
-            client_id: Some(self.consumer.connection_id.to_string()),
+            base: BaseCommand {
+                command_id: Self::CONNECT,
+                response_required: true,
+            },
+            failover_reconnect: std::mem::replace(&mut self.has_connected, true),
+            connection_id: Some(self.connection.clone()),
+            client_id: Some(self.connection.value.to_string()),
             fault_tolerant: true,
             ..ConnectionInfo::default()
         };
-        let session = SessionInfo {
-            base: self.base(false),
-            session_id: Some(self.consumer.session()),
-        };
-        self.outbox = vec![connection.into(), session.into()];
-        let request = self.subscribe();
-        self.outbox.extend(self.begun.clone().map(Structure::from));
-        request
+        self.outbox = vec![connection.into()];
+        self.outbox.extend_from_slice(&self.resources);
+        self.transactions
+            .retain(|_, one| one.unanswered != Some(Operation::CommitOnePhase));
+        let mut transactions: Vec<&Recorded> = self.transactions.values().collect();
+        random.shuffle(&mut transactions);
+        for transaction in &transactions {
+            self.outbox.extend_from_slice(&transaction.commands);
+        }
+        // The client also writes its records of unanswered requests, and keeps none for `end`.
+        for transaction in transactions {
+            if transaction
+                .unanswered
+                .is_some_and(|it| it != Operation::End)
+            {
+                self.outbox.push(Response::default().into());
+            }
+        }
     }
 
-    fn subscribe(&mut self) -> i32 {
-        let is_durable = self.destination.kind == DestinationType::Topic;
-        let info = ConsumerInfo {
+    /// The ids of the XA commands in the outbox.
+    pub(super) fn xa_requests(&self) -> Vec<i32> {
+        let ids = self.outbox.iter().filter_map(|command| match command {
+            Structure::TransactionInfo(TransactionInfo {
+                base,
+                transaction_id: Some(TransactionId::Xa(_)),
+                ..
+            }) => Some(base.command_id),
+            _ => None,
+        });
+        ids.collect()
+    }
+
+    fn add_resource(&mut self, info: Structure) {
+        self.outbox.push(info.clone());
+        self.resources.push(info);
+    }
+
+    pub(super) fn add_session(&mut self) -> SessionId {
+        let base = self.base(false);
+        let id = SessionId {
+            connection_id: self.connection.value.clone(),
+            value: base.command_id.into(),
+        };
+        let session_id = Some(id.clone());
+        self.add_resource(SessionInfo { base, session_id }.into());
+        id
+    }
+
+    pub(super) fn add_producer(&mut self, session: &SessionId) -> ProducerId {
+        let id = ProducerId {
+            connection_id: session.connection_id.clone(),
+            session_id: session.value,
+            value: 1,
+        };
+        let info = ProducerInfo {
             base: self.base(true),
-            consumer_id: Some(self.consumer.clone()),
-            destination: Some(self.destination.clone()),
-            prefetch_size: self.prefetch,
-            subscription_name: is_durable.then(|| "d".to_owned()),
+            producer_id: Some(id.clone()),
+            ..ProducerInfo::default()
+        };
+        self.add_resource(info.into());
+        id
+    }
+
+    /// The consumer's `value` is the id of its request.
+    pub(super) fn add_consumer(
+        &mut self,
+        session: &SessionId,
+        feed: Feed,
+        prefetch: i32,
+    ) -> ConsumerId {
+        let base = self.base(true);
+        let id = ConsumerId {
+            connection_id: session.connection_id.clone(),
+            session_id: session.value,
+            value: base.command_id.into(),
+        };
+        let info = ConsumerInfo {
+            base,
+            consumer_id: Some(id.clone()),
+            destination: Some(destination(feed)),
+            prefetch_size: prefetch,
+            subscription_name: matches!(feed, Feed::Durable(_)).then(|| "d".to_owned()),
             ..ConsumerInfo::default()
         };
-        self.outbox.push(info.into());
-        self.last_command
+        self.add_resource(info.into());
+        id
     }
 
-    pub(super) fn replace_consumer(&mut self) {
+    pub(super) fn remove_consumer(&mut self, id: &ConsumerId) {
+        self.resources.retain(|resource| {
+            !matches!(resource, Structure::ConsumerInfo(info) if info.consumer_id.as_ref() == Some(id))
+        });
         let info = RemoveInfo {
             base: self.base(false),
-            object_id: Some(self.consumer.clone().into()),
+            object_id: Some(id.clone().into()),
             last_delivered_sequence_id: UNKNOWN_DELIVERY,
         };
         self.outbox.push(info.into());
-        self.consumer.value += 1;
-        self.subscribe();
     }
 
-    pub(super) fn acknowledge(&mut self, ack: MessageAck, is_transacted: bool) {
+    pub(super) fn acknowledge(&mut self, ack: MessageAck, feed: Feed) {
         let ack = MessageAck {
-            transaction_id: is_transacted.then(|| self.begin()).flatten(),
             base: self.base(false),
-            consumer_id: Some(self.consumer.clone()),
-            destination: Some(self.destination.clone()),
+            destination: Some(destination(feed)),
             ..ack
         };
         self.outbox.push(ack.into());
     }
 
-    pub(super) fn is_in_transaction(&self) -> bool {
-        self.begun.is_some()
-    }
-
-    /// Begins a transaction unless one is open, and returns its id.
-    pub(super) fn begin(&mut self) -> Option<TransactionId> {
-        if self.begun.is_none() {
-            let connection_id = Some(self.consumer.session().connection());
-            let info = TransactionInfo {
-                base: self.base(false),
-                transaction_id: Some(TransactionId::Local(LocalTransactionId {
-                    value: self.last_command.into(),
-                    connection_id: connection_id.clone(),
-                })),
-                connection_id,
-                operation: Operation::Begin as i8,
-            };
-            self.outbox.push(info.clone().into());
-            self.begun = Some(info);
-        }
-        self.begun.as_ref()?.transaction_id.clone()
-    }
-
-    /// Ends the open transaction, and returns the id of the request.
-    pub(super) fn end(&mut self, operation: Operation) -> i32 {
-        let info = TransactionInfo {
-            base: self.base(true),
-            operation: operation as i8,
-            ..self.begun.take().expect("a transaction is open")
+    /// Sends the ledger's message with this number.
+    pub(super) fn send(
+        &mut self,
+        producer: &ProducerId,
+        transaction: &TransactionId,
+        queue: usize,
+        number: usize,
+    ) {
+        let base = self.base(false);
+        let message = Message {
+            base,
+            kind: MessageType::Bytes,
+            message_id: Some(MessageId {
+                producer_id: Some(producer.clone()),
+                producer_sequence_id: base.command_id.into(),
+                ..MessageId::default()
+            }),
+            producer_id: Some(producer.clone()),
+            destination: Some(destination(Feed::Queue(queue))),
+            transaction_id: Some(transaction.clone()),
+            persistent: true,
+            priority: 4,
+            content: Some(format!("m{number}").into()),
+            ..Message::default()
         };
-        self.outbox.push(info.into());
+        self.record(transaction, message.into());
+    }
+
+    pub(super) fn new_transaction_id(&self, is_xa: bool) -> TransactionId {
+        if is_xa {
+            let global = format!("{}:{}", self.connection, self.last_command);
+            return TransactionId::Xa(XaTransactionId {
+                format_id: 1,
+                global_transaction_id: Some(global.as_bytes().into()),
+                branch_qualifier: Some([1].into()),
+            });
+        }
+        TransactionId::Local(LocalTransactionId {
+            value: self.last_command.into(),
+            connection_id: Some(self.connection.clone()),
+        })
+    }
+
+    /// Returns the command's id. A `start` erases the record of the transaction's earlier commands.
+    pub(super) fn transact(&mut self, id: &TransactionId, operation: Operation) -> i32 {
+        let is_request = operation != Operation::Begin;
+        if !is_request {
+            self.transactions.remove(id);
+        }
+        let info = TransactionInfo {
+            base: self.base(is_request),
+            connection_id: Some(self.connection.clone()),
+            transaction_id: Some(id.clone()),
+            operation: operation as i8,
+        };
+        self.record(id, info.into()).unanswered = is_request.then_some(operation);
         self.last_command
+    }
+
+    /// Notes the response to a transaction's request. After a failed `prepare`, the record stays for ever.
+    pub(super) fn answered(&mut self, id: &TransactionId) {
+        let recorded = self.transactions.get_mut(id);
+        let operation = recorded.and_then(|one| one.unanswered.take());
+        if !matches!(operation, Some(Operation::End | Operation::Prepare)) {
+            self.transactions.remove(id);
+        }
+    }
+
+    fn record(&mut self, id: &TransactionId, command: Structure) -> &mut Recorded {
+        self.outbox.push(command.clone());
+        let recorded = self.transactions.entry(id.clone()).or_default();
+        recorded.commands.push(command);
+        recorded
+    }
+}
+
+fn destination(feed: Feed) -> Destination {
+    let kind = match feed {
+        Feed::Durable(_) => DestinationType::Topic,
+        Feed::Queue(_) | Feed::Letters => DestinationType::Queue,
+    };
+    let address = feed.address();
+    let (_, physical_name) = address.rsplit_once('/').expect("an address has a prefix");
+    Destination {
+        kind,
+        physical_name: physical_name.into(),
     }
 }

@@ -1,16 +1,20 @@
-//! A model of the Java client's consumer: its buffers, its duplicate check and its acknowledgements.
+//! A model of the Java client's consumer: its buffers, its redelivery policy and its acknowledgements.
 //!
 //! A range names the first and last message in the order in which the application received them.
-//! Copies that await a local redelivery survive a reconnection, and so does the duplicate check.
+//! Copies that await a local redelivery survive a reconnection, and so does the connection's duplicate check.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::mem::take;
 
-use replicamq_protocols::openwire::{Message, MessageAck, MessageId, ProducerId, Throwable};
+use replicamq_protocols::openwire::{
+    ConsumerId, Message, MessageAck, MessageId, ProducerId, Throwable,
+};
 
 use super::JmsFigures;
 use crate::checkers::ledger::number_in;
+
+const EXHAUSTED: &str = "Delivery[7] exceeds redelivery policy limit";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum AckType {
@@ -48,9 +52,15 @@ pub(super) struct Options {
     pub(super) sorts_by_priority: bool,
     /// `jms.nonBlockingRedelivery`.
     pub(super) is_non_blocking: bool,
+    /// `maximumRedeliveries`.
+    pub(super) redeliveries_max: Option<i32>,
 }
 
 impl Options {
+    fn is_exhausted(self, redeliveries: i32) -> bool {
+        self.redeliveries_max.is_some_and(|max| redeliveries > max)
+    }
+
     /// The client acknowledges each message of a transaction at once if it may reorder them.
     fn acknowledges_on_receipt(self) -> bool {
         self.mode == Mode::Transacted && (self.sorts_by_priority || self.is_non_blocking)
@@ -58,7 +68,7 @@ impl Options {
 }
 
 /// The part of a message id that the client compares.
-type Key = (Option<ProducerId>, i64);
+pub(super) type Key = (Option<ProducerId>, i64);
 
 /// The client's copy of one delivery.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,14 +76,17 @@ pub(super) struct Dispatch {
     pub(super) number: usize,
     id: MessageId,
     priority: i8,
-    is_redelivered: bool,
+    /// The broker's count when it dispatched the message.
+    dispatched_redeliveries: i32,
+    /// That count, plus the client's own rollbacks.
+    redeliveries: i32,
     expires_ms: Option<u64>,
     /// The number of interruptions before it arrived.
     connection: u64,
 }
 
 impl Dispatch {
-    fn key(&self) -> Key {
+    pub(super) fn key(&self) -> Key {
         (self.id.producer_id.clone(), self.id.producer_sequence_id)
     }
 
@@ -84,9 +97,12 @@ impl Dispatch {
 
 #[derive(Debug)]
 pub(super) struct Consumer {
-    pub(super) options: Options,
-    /// Acknowledgements to send. The caller adds the consumer, destination and transaction.
+    pub(super) id: ConsumerId,
+    options: Options,
+    /// Acknowledgements to send. The caller adds the destination and transaction.
     pub(super) outbox: Vec<MessageAck>,
+    /// Messages that the caller must remove from the duplicate check.
+    pub(super) forgotten: Vec<Key>,
     pub(super) figures: JmsFigures,
     prefetched: VecDeque<Dispatch>,
     /// Received by the application and not yet acknowledged, in its order.
@@ -95,42 +111,46 @@ pub(super) struct Consumer {
     unreported: Vec<Dispatch>,
     /// Batches that were rolled back, each with the end of its redelivery delay.
     delayed: VecDeque<(u64, Vec<Dispatch>)>,
-    seen: BTreeSet<Key>,
     /// The messages that a transaction accepts again, and whether each has arrived.
     expected: BTreeMap<Key, bool>,
     interruptions: u64,
 }
 
 impl Consumer {
-    pub(super) fn new(options: Options) -> Self {
+    pub(super) fn new(id: ConsumerId, options: Options) -> Self {
         Self {
+            id,
             options,
             outbox: Vec::new(),
+            forgotten: Vec::new(),
             figures: JmsFigures::default(),
             prefetched: VecDeque::new(),
             delivered: Vec::new(),
             unreported: Vec::new(),
             delayed: VecDeque::new(),
-            seen: BTreeSet::new(),
             expected: BTreeMap::new(),
             interruptions: 0,
         }
     }
 
-    /// Returns the delivery if it passes the duplicate check.
-    pub(super) fn admit(&mut self, message: Message) -> Option<Dispatch> {
-        let id = message.message_id.expect("a delivery has an id");
-        let dispatch = Dispatch {
+    pub(super) fn copy_of(&self, message: Message, dispatched_redeliveries: i32) -> Dispatch {
+        Dispatch {
             number: number_in(&message.content.unwrap_or_default()),
-            id,
+            id: message.message_id.expect("a delivery has an id"),
             priority: message.priority,
-            is_redelivered: message.redelivery_counter > 0,
+            dispatched_redeliveries,
+            redeliveries: message.redelivery_counter,
             expires_ms: u64::try_from(message.expiration).ok().filter(|ms| *ms > 0),
             connection: self.interruptions,
-        };
-        if self.seen.insert(dispatch.key()) {
-            return Some(dispatch);
         }
+    }
+
+    pub(super) fn expects(&self, key: &Key) -> bool {
+        self.expected.contains_key(key)
+    }
+
+    /// Takes a delivery that has failed the duplicate check.
+    pub(super) fn on_duplicate(&mut self, dispatch: Dispatch) {
         if let Some(has_arrived) = self.expected.get_mut(&dispatch.key()) {
             *has_arrived = true;
             if self.options.acknowledges_on_receipt() {
@@ -142,7 +162,6 @@ impl Consumer {
             self.figures.suppressed += 1;
             self.poison(&[dispatch], "Suppressing duplicate delivery on connection");
         }
-        None
     }
 
     pub(super) fn enqueue(&mut self, dispatch: Dispatch) {
@@ -159,7 +178,8 @@ impl Consumer {
         self.delivered.retain(|other| other != dispatch);
     }
 
-    pub(super) fn receive(&mut self, now_us: u64, unix_ms: u64) -> Option<Dispatch> {
+    /// Returns the batches whose delay has passed to the buffer. Returns whether the application may receive.
+    fn resume(&mut self, now_us: u64) -> bool {
         while let Some((_, batch)) = self.delayed.pop_front_if(|(at_us, _)| *at_us <= now_us) {
             let count = batch.len();
             self.prefetched.extend(batch);
@@ -167,7 +187,26 @@ impl Consumer {
                 self.prefetched.rotate_right(count);
             }
         }
-        if !self.options.is_non_blocking && !self.delayed.is_empty() {
+        self.options.is_non_blocking || self.delayed.is_empty()
+    }
+
+    /// Rejects the next messages if the broker's count exceeds the client's limit, and returns them.
+    pub(super) fn reject_exhausted(&mut self, now_us: u64) -> Vec<Dispatch> {
+        let (options, mut rejected) = (self.options, Vec::new());
+        let is_exhausted = |one: &mut Dispatch| options.is_exhausted(one.dispatched_redeliveries);
+        while self.resume(now_us)
+            && let Some(dispatch) = self.prefetched.pop_front_if(is_exhausted)
+        {
+            let cause = "Dispatch[7] exceeds redelivery policy limit";
+            self.poison(std::slice::from_ref(&dispatch), cause);
+            self.figures.exhausted += 1;
+            rejected.push(dispatch);
+        }
+        rejected
+    }
+
+    pub(super) fn receive(&mut self, now_us: u64, unix_ms: u64) -> Option<Dispatch> {
+        if !self.resume(now_us) {
             return None;
         }
         if self.options.sorts_by_priority {
@@ -206,7 +245,7 @@ impl Consumer {
     }
 
     /// The application has finished `batch`. A transaction keeps it until `committed` or `roll_back`.
-    pub(super) fn acknowledge(&mut self, batch: &[Dispatch]) {
+    pub(super) fn acknowledge(&mut self, batch: &[&Dispatch]) {
         match self.options.mode {
             Mode::Lazy => {
                 for dispatch in batch {
@@ -241,28 +280,34 @@ impl Consumer {
         self.expected.clear();
     }
 
-    /// Redelivers the client's own copies at `due_us`.
-    pub(super) fn roll_back(&mut self, due_us: u64) {
+    /// Redelivers the client's own copies at `due_us`. If the last one has failed too often, it rejects and
+    /// returns them instead.
+    pub(super) fn roll_back(&mut self, due_us: u64) -> Vec<Dispatch> {
         let mut batch = self.take_back();
-        let Some(last) = batch.last() else {
-            return;
-        };
-        if last.is_redelivered || self.options.release == Release::Jakarta {
-            self.send(AckType::Redelivered, &batch);
-        }
         for dispatch in &mut batch {
-            dispatch.is_redelivered = true;
+            dispatch.redeliveries += 1;
+        }
+        let Some(redeliveries) = batch.last().map(|last| last.redeliveries) else {
+            return batch;
+        };
+        if self.options.is_exhausted(redeliveries) {
+            self.poison(&batch, EXHAUSTED);
+            return batch;
+        }
+        if redeliveries > 1 || self.options.release == Release::Jakarta {
+            self.send(AckType::Redelivered, &batch);
         }
         if self.options.mode == Mode::Transacted {
             self.expected = batch.iter().map(|one| (one.key(), true)).collect();
         }
         self.delayed.push_back((due_us, batch));
+        Vec::new()
     }
 
     /// Rolls back a batch that has failed too often, and returns it.
     pub(super) fn reject(&mut self) -> Vec<Dispatch> {
         let batch = self.take_back();
-        self.poison(&batch, "Delivery[7] exceeds redelivery policy limit");
+        self.poison(&batch, EXHAUSTED);
         batch
     }
 
@@ -276,7 +321,7 @@ impl Consumer {
 
     pub(super) fn interrupt(&mut self) {
         self.interruptions += 1;
-        let prefetched = take(&mut self.prefetched);
+        let prefetched = Vec::from(take(&mut self.prefetched));
         self.forget(&prefetched);
         if self.options.mode == Mode::Transacted {
             let keys = self.delivered.iter().map(|one| (one.key(), false));
@@ -292,7 +337,10 @@ impl Consumer {
 
     /// Drops all copies. The duplicate check belongs to the connection, and stays.
     pub(super) fn close(&mut self) {
-        let (unreported, prefetched) = (take(&mut self.unreported), take(&mut self.prefetched));
+        let (unreported, prefetched) = (
+            take(&mut self.unreported),
+            Vec::from(take(&mut self.prefetched)),
+        );
         if self.options.mode == Mode::Lazy {
             self.send(AckType::Standard, &unreported);
         }
@@ -301,10 +349,8 @@ impl Consumer {
         self.delayed.clear();
     }
 
-    fn forget<'a>(&mut self, dispatches: impl IntoIterator<Item = &'a Dispatch>) {
-        for dispatch in dispatches {
-            self.seen.remove(&dispatch.key());
-        }
+    fn forget(&mut self, dispatches: &[Dispatch]) {
+        self.forgotten.extend(dispatches.iter().map(Dispatch::key));
     }
 
     fn poison(&mut self, range: &[Dispatch], cause: &str) {
@@ -328,6 +374,7 @@ impl Consumer {
         }
         self.outbox.push(MessageAck {
             ack_type: kind as i8,
+            consumer_id: Some(self.id.clone()),
             first_message_id: Some(range.first()?.id.clone()),
             last_message_id: Some(range.last()?.id.clone()),
             message_count: count(range),

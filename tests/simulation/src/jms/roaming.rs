@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use super::application::Application;
+use super::profile::Profile;
 use crate::checkers::ledger::Feed;
 use crate::world::{Phase, World};
 
@@ -22,8 +23,13 @@ pub(crate) struct RoamingClient {
 impl RoamingClient {
     /// `groups` must not be empty.
     pub(crate) fn new(feed: Feed, groups: Vec<usize>, world: &mut World) -> Self {
+        // A network's checker follows no dead letters.
+        let profile = Profile {
+            reject_ppm: 0,
+            ..Profile::erratic(feed, &mut world.random)
+        };
         Self {
-            application: Application::new(feed, world).without_rejections(),
+            application: Application::receiving(&[feed], profile, world),
             group: groups[0],
             groups,
             committed: BTreeSet::new(),
