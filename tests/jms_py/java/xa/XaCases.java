@@ -15,8 +15,8 @@ import org.apache.activemq.command.XATransactionId;
  * and waits for a byte of input.
  */
 public final class XaCases {
-    /** The interrupted transaction, one that overlaps the replay, and one with the client's stale copy of a message. */
-    private static final int FAILURES_MAX = 3;
+    /** The interrupted transaction, one that overlaps the replay, and the client's seven attempts at a stale copy. */
+    private static final int FAILURES_MAX = 9;
 
     public static void main(String[] arguments) {
         try {
