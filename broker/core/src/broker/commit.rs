@@ -4,6 +4,7 @@ use bytes::Bytes;
 use prost::Message as _;
 
 use crate::api::effect::Effect;
+use crate::api::handover::DrainStep;
 use crate::broker::{Broker, LoadFor};
 use crate::keyspace::message::{Log, parse_value};
 use crate::keyspace::{durable, format, mark, queue, stamp, topic};
@@ -262,7 +263,11 @@ impl Broker {
         feed.pass_skipped(key, &self.topics);
         feed.pass_delivered();
         let lowest = feed.backlog.lowest(feed.next);
-        let dispatched = feed.watermark_wanted(self.limits.dispatched_step);
+        let dispatched = if self.clients.drain.step == DrainStep::Stopped {
+            feed.dispatched.exact()
+        } else {
+            feed.watermark_wanted(self.limits.dispatched_step)
+        };
         feed.dispatched.proposed = dispatched;
         let encoder = &mut self.outbox.encoder;
         if feed.failed.forget_below(lowest) {

@@ -75,4 +75,5 @@ mod turns;
 mod typed;
 mod virtual_naming;
 mod virtual_topic;
+mod watermark;
 mod wildcard_queue;

@@ -8,3 +8,4 @@ pub(crate) mod marks;
 pub(crate) mod redelivery;
 pub(crate) mod view;
 pub(crate) mod views;
+pub(crate) mod watermark;

@@ -102,7 +102,7 @@ impl Broker {
         turn: Key<Subscription>,
         effects: &mut Vec<Effect>,
     ) -> bool {
-        match self.next_message(key, lane) {
+        match self.next_message(key, lane, turn) {
             Next::Wait => {
                 if let Lane::Selected(view) = lane {
                     self.feeds[key].views.wait(view);
@@ -347,7 +347,7 @@ impl Broker {
         }
     }
 
-    fn next_message(&mut self, key: Key<Feed>, lane: Lane) -> Next {
+    fn next_message(&mut self, key: Key<Feed>, lane: Lane, turn: Key<Subscription>) -> Next {
         let is_delay_full =
             self.feeds[key].failed.is_full(self.limits.failed_max) && !self.can_park(key);
         let feed = &mut self.feeds[key];
@@ -383,7 +383,11 @@ impl Broker {
             return Next::Wait;
         }
         if is_stored && sequence >= feed.dispatched.committed {
+            if self.clients.withholds(key, entry, turn) {
+                return Next::Wait;
+            }
             feed.reached = feed.reached.max(sequence);
+            feed.dispatched.note_awaited(sequence);
             if sequence >= feed.dispatched.proposed {
                 self.outbox.touch_feed(key, feed);
                 self.outbox.urge();

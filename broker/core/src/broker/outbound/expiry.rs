@@ -58,8 +58,13 @@ impl Broker {
         }
         self.expiry.next_ms = now_ms.saturating_add(every_ms);
         let some = self.feeds.look_on(&mut self.expiry.next_feed, LOOKS_MAX);
-        let mortal = some.filter(|(_, feed)| feed.may_expire(now_ms));
-        let feeds: Vec<Key<Feed>> = mortal.map(|(key, _)| key).collect();
+        let (mut feeds, mut unread) = (Vec::new(), Vec::new());
+        for (key, feed) in some {
+            feeds.extend(feed.may_expire(now_ms).then_some(key));
+            unread.extend(feed.consumers.is_empty().then_some(key));
+        }
+        // Not when the last consumer leaves: a client that opens one for each message would wait for a commit each time.
+        self.lower_watermarks(unread);
         for key in feeds {
             if self.is_batch_full() {
                 break;

@@ -13,6 +13,9 @@ use crate::state::connection::pacing::Supply;
 use crate::state::queue::feed::{Feed, Owner};
 use crate::util::slab::Key;
 
+/// The records that one batch rewrites only to lower their watermarks.
+const LOWERED_MAX: usize = 10_000;
+
 /// Queues that wait: until when.
 pub(in crate::broker) type Gathering = BTreeSet<(u64, Key<Feed>)>;
 
@@ -136,12 +139,28 @@ impl Broker {
             return;
         }
         self.clients.set_drain_step(step, &self.queues_by_name);
-        if step == DrainStep::Off {
+        if step == DrainStep::Stopped {
+            let all: Vec<_> = self.feeds.iter().map(|(key, _)| key).collect();
+            self.lower_watermarks(all);
+            self.outbox.urge();
+        } else if step == DrainStep::Off {
             let consumed = self.feeds.iter().filter(|(_, it)| !it.consumers.is_empty());
             self.dispatcher
                 .spreading
                 .ends_ms
                 .extend(consumed.map(|(key, _)| (key, 0)));
+        }
+    }
+
+    /// Keeps the next master from flagging messages as redelivered that nobody has received.
+    pub(in crate::broker) fn lower_watermarks(&mut self, keys: Vec<Key<Feed>>) {
+        let mut left = LOWERED_MAX;
+        for key in keys {
+            let feed = &mut self.feeds[key];
+            if left > 0 && feed.lower_watermark() {
+                self.outbox.touch_feed(key, feed);
+                left -= 1;
+            }
         }
     }
 

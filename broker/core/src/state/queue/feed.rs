@@ -22,6 +22,7 @@ use crate::state::queue::marks::Marks;
 use crate::state::queue::redelivery::Failed;
 use crate::state::queue::view::View;
 use crate::state::queue::views::Views;
+use crate::state::queue::watermark::Watermark;
 use crate::state::statistics::{Counters, Oldest};
 use crate::state::topic::Topic;
 use crate::state::topic::collection::Collection;
@@ -36,17 +37,6 @@ const EXPIRED_BYTES_MAX: usize = 8 << 20;
 
 /// With priorities, every run of urgent messages in a backlog leaves a mark, although the subscriber is healthy.
 const PRIORITIZED_MARKS_FACTOR: usize = 100;
-
-/// Messages below may have been delivered. A message is delivered only below
-/// the committed mark, so that a new master knows what may be a repetition.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Watermark {
-    pub(crate) committed: u64,
-    /// Invariant: not below `committed`.
-    pub(crate) proposed: u64,
-    /// How often it was lowered: what was proposed before that counts no more.
-    pub(crate) lowered: u64,
-}
 
 /// What is particular to a queue.
 #[derive(Debug)]
@@ -227,11 +217,7 @@ impl Feed {
             failed: Failed::default(),
             drains: BTreeSet::new(),
             browsers: BTreeSet::new(),
-            dispatched: Watermark {
-                committed: dispatched,
-                proposed: dispatched,
-                lowered: 0,
-            },
+            dispatched: Watermark::new(dispatched),
             reached: 0,
             dirty: false,
             last_batch: 0,
@@ -406,6 +392,7 @@ impl Feed {
             }
         };
         self.views.taken(entry.sequence, &entry.message, memory);
+        self.dispatched.note_taken(entry.sequence);
         if matches!(self.owner, Owner::Queue(_)) {
             self.backlog.note_taken(&entry);
         }
@@ -537,22 +524,6 @@ impl Feed {
         match self.owner {
             Owner::Queue(_) | Owner::Shared(_) => self.next,
             Owner::Durable(_) => u64::MAX,
-        }
-    }
-
-    /// Nobody listens any more: what was not delivered until now stays so.
-    pub(crate) fn lower_watermark(&mut self) {
-        // An earlier master may have delivered more.
-        let backlog = &self.backlog;
-        let mut front = backlog.front(self.next).max(backlog.recovered_below);
-        if self.is_prioritized() {
-            front = front.max(self.reached + 1);
-        }
-        let mark = &mut self.dispatched;
-        if front < mark.proposed {
-            mark.proposed = front;
-            mark.committed = mark.committed.min(front);
-            mark.lowered += 1;
         }
     }
 
