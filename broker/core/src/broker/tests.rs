@@ -34,6 +34,7 @@ mod full;
 mod groups;
 mod harness;
 mod history;
+mod holes;
 mod identity;
 mod inspect;
 mod jms_acknowledgements;

@@ -4,6 +4,7 @@ pub(crate) mod backlog;
 pub(crate) mod feed;
 pub(crate) mod gone;
 pub(crate) mod groups;
+pub(crate) mod holes;
 pub(crate) mod marks;
 pub(crate) mod redelivery;
 pub(crate) mod view;

@@ -102,15 +102,17 @@ impl Broker {
             return;
         }
         self.loads.last_token += 1;
-        browse.loading = Some((self.loads.last_token, browse.end));
+        let range =
+            self.feeds[feed].next_read(browse.cursor..browse.end, self.limits.browse_page_messages);
+        browse.loading = Some((self.loads.last_token, range.end));
         self.loads
             .pending
             .insert(self.loads.last_token, LoadFor::Browse(key));
         let log = self.feeds[feed].log;
         effects.push(Effect::Load(LoadRequest {
             token: self.loads.last_token,
-            from: log.key_bytes(browse.cursor),
-            to: log.key_bytes(browse.end),
+            from: log.key_bytes(range.start),
+            to: log.key_bytes(range.end),
             pairs_max: self.limits.browse_page_messages,
             bytes_max: self.limits.browse_page_bytes,
         }));
@@ -128,7 +130,7 @@ impl Broker {
             unreachable!("only browsers read for themselves")
         };
         self.dispatcher.drains.append(&mut self.feeds[queue].drains);
-        let feed = &self.feeds[queue];
+        let feed = &mut self.feeds[queue];
         let browse = subscription
             .browse
             .as_mut()
@@ -136,14 +138,16 @@ impl Broker {
         let (_, end) = browse.loading.take().expect("an answer follows a question");
         let loaded = read(feed, pairs, &self.outbox.encoder.bodies);
         let last = loaded.last().map(|(sequence, ..)| *sequence + 1);
-        let loaded = loaded
-            .into_iter()
-            .filter(|(sequence, ..)| !feed.backlog.is_withheld(*sequence));
         let to = if more {
             last.expect("the store says there is more but gives nothing")
         } else {
             end
         };
+        let found = loaded.iter().map(|(sequence, ..)| *sequence);
+        feed.holes.note_read(browse.cursor..to, found);
+        let loaded = loaded
+            .into_iter()
+            .filter(|(sequence, ..)| !feed.backlog.is_withheld(*sequence));
         let mut page = feed.backlog.browsable_volatile(browse.cursor, to);
         browse.cursor = to;
         let shown = browse.level;

@@ -18,6 +18,7 @@ use crate::state::entry::{Entry, Held, Memory};
 use crate::state::queue::backlog::{Backlog, Loaded, Page};
 use crate::state::queue::gone::Gone;
 use crate::state::queue::groups::Groups;
+use crate::state::queue::holes::Holes;
 use crate::state::queue::marks::Marks;
 use crate::state::queue::redelivery::Failed;
 use crate::state::queue::view::View;
@@ -138,6 +139,7 @@ pub(crate) struct Feed {
     pub(crate) views: Views,
     /// Deleted, and perhaps still read.
     pub(crate) gone: Gone,
+    pub(crate) holes: Holes,
     /// What consumers gave back on purpose.
     pub(crate) failed: Failed,
     /// Those who wait until they are drained: something may yet come from here.
@@ -214,6 +216,7 @@ impl Feed {
             groups: Groups::new(is_prioritized),
             views: Views::new(),
             gone: Gone::default(),
+            holes: Holes::default(),
             failed: Failed::default(),
             drains: BTreeSet::new(),
             browsers: BTreeSet::new(),

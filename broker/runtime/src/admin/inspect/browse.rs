@@ -96,7 +96,10 @@ impl<'a> Scan<'a> {
         } = page;
         (self.next, self.is_done) = (next, is_done);
         // A page of expired messages is empty, but has been read.
-        self.messages += messages.len().max(super::PAGE_DEFAULT);
+        self.messages += match messages.len() {
+            0 => super::PAGE_DEFAULT,
+            count => count,
+        };
         self.bytes += messages.iter().map(|one| one.bytes).sum::<usize>();
         Ok(Some(messages))
     }

@@ -47,6 +47,10 @@ pub(super) struct Window {
     queue: Key<Feed>,
     from: u64,
     to: u64,
+    /// The end of the part that is read now.
+    read_to: u64,
+    /// The messages below were committed before the read.
+    visible: u64,
     messages_max: usize,
 }
 
@@ -86,13 +90,16 @@ impl Broker {
             return Ok(Step::Answer(last_page(to)));
         }
         let messages_max = messages_max.clamp(1, self.limits.sweep_page_messages);
+        let part = feed.next_read(from..to, messages_max);
         let window = Window {
             queue,
             from,
             to,
+            read_to: part.end,
+            visible: feed.backlog.visible,
             messages_max,
         };
-        let range = (log.key_bytes(from), log.key_bytes(to));
+        let range = (log.key_bytes(part.start), log.key_bytes(part.end));
         let step = self.load(range, messages_max, Read::Messages(window));
         let committed = self.outbox.committed();
         // The feed remembers deletions from here on, because the read may not reflect them.
@@ -141,10 +148,10 @@ impl Broker {
     pub(super) fn finish_read(&mut self, load: u64, read: Read, page: (Pairs, bool)) -> Response {
         match read {
             Read::Messages(window) => {
-                let Some(feed) = self.feeds.get(window.queue) else {
+                if self.feeds.get(window.queue).is_none() {
                     return last_page(window.to);
-                };
-                let page = self.message_page(feed, &window, page);
+                }
+                let page = self.message_page(&window, page);
                 let gone = &mut self.feeds[window.queue].gone;
                 gone.read_ends(load, self.outbox.committed());
                 Response::Messages(page)
@@ -201,15 +208,14 @@ impl Broker {
         arrival_ms
     }
 
-    fn message_page(
-        &self,
-        feed: &Feed,
-        window: &Window,
-        (pairs, more): (Pairs, bool),
-    ) -> MessagePage {
+    fn message_page(&mut self, window: &Window, (pairs, more): (Pairs, bool)) -> MessagePage {
+        let feed = &mut self.feeds[window.queue];
         let stored = read_log(feed.log, pairs, &self.outbox.encoder.bodies);
         let last = stored.last().filter(|_| more);
-        let mut next = last.map_or(window.to, |(sequence, ..)| sequence + 1);
+        let mut next = last.map_or(window.read_to, |(sequence, ..)| sequence + 1);
+        let found = stored.iter().map(|(sequence, ..)| *sequence);
+        feed.holes
+            .note_read(window.from..next.min(window.visible), found);
         let backlog = &feed.backlog;
         // One more than fits shows where the next page starts.
         let mut entries = backlog.volatile_page(window.from..next, window.messages_max + 1);

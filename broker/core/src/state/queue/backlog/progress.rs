@@ -89,4 +89,18 @@ impl Backlog {
     pub(crate) fn returned_count(&self) -> usize {
         self.returned.len() + self.shadows.len()
     }
+
+    /// The first sequence from `from` on that may not be finished.
+    pub(crate) fn first_pending(&self, from: u64) -> Option<u64> {
+        let queued = [&self.window, &self.behind]
+            .map(|it| within(it, from, u64::MAX).next().map(|it| it.sequence));
+        let gap = self.gap.as_ref().filter(|gap| gap.to > from);
+        let others = [
+            self.open.first_from(from),
+            self.returned.range(from..).next().map(|it| *it.0),
+            self.shadows.range(from..).next().map(|it| *it.0),
+            gap.map(|gap| gap.from.max(from)),
+        ];
+        queued.into_iter().chain(others).flatten().min()
+    }
 }
