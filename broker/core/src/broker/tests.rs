@@ -47,6 +47,7 @@ mod name_syntax;
 mod network;
 mod operate;
 mod outstanding;
+mod overdraft;
 mod paging;
 mod plugins;
 mod priority;

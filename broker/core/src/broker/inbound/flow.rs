@@ -10,6 +10,7 @@
 //! send only those wait that go to the same destination.
 
 mod commands;
+mod overdraft;
 mod results;
 mod usage;
 
@@ -119,20 +120,18 @@ impl Broker {
         self.flow
             .push(&mut connection.waiting[line], delayed, bytes);
         let limits = &self.limits;
-        let lines = connection.waiting.iter();
-        let (commands, bytes) = lines.fold((0, 0), |(commands, bytes), line| {
-            (commands + line.commands.len(), bytes + line.bytes)
-        });
         let is_much = is_large
             || self.flow.waiting_bytes >= limits.waiting_memory_bytes
-            || commands >= limits.connection_waiting_commands_max
-            || bytes >= limits.connection_waiting_bytes_max;
+            || connection.has_many_waiting(limits);
         let is_too_much = self.flow.waiting_bytes >= limits.waiting_bytes_max / 2;
         if (is_much && !is_awaited || is_too_much) && !connection.is_held {
             connection.is_held = true;
             effects.push(Effect::Hold {
                 connection: connection.id,
             });
+        }
+        if connection.is_held {
+            self.flow.held.insert(key);
         }
     }
 
@@ -463,6 +462,9 @@ impl Broker {
     pub(in crate::broker) fn admit(&mut self, effects: &mut Vec<Effect>) {
         if !self.flow.delayed_receipts.is_empty() {
             self.confirm_within_limits(effects);
+        }
+        if !self.flow.held.is_empty() {
+            self.release_consumers(effects);
         }
         for _ in 0..ADMITTED_MAX {
             if self.is_batch_full() {

@@ -100,6 +100,8 @@ pub(crate) struct Flow {
     pub(crate) acknowledging: BTreeSet<Key<Connection>>,
     /// Connections whose next acknowledgement follows a refused send that its client did not await.
     pub(crate) failed_results: BTreeSet<Key<Connection>>,
+    /// Held connections that may have to be read again, because their acknowledgements would free space.
+    pub(crate) held: BTreeSet<Key<Connection>>,
     lines: BTreeMap<Turn, Key<Connection>>,
     last_turn: u64,
     /// Where room may have been made since somebody looked.

@@ -3,9 +3,13 @@
 //! So an acknowledgement waits behind the connection's blocked sends. If it could free the space that a producer
 //! needs, that would deadlock, and the sends are admitted beyond the limit instead. Their receipts then wait for
 //! space, except one for each message that the connection consumes, so that flow control still slows the producer.
+//!
+//! The same admission keeps the broker reading a connection whose unread acknowledgements could free that space.
 
 use std::collections::VecDeque;
 
+use super::commands::bytes;
+use super::overdraft::is_expendable;
 use crate::api::command::{Absent, Acknowledge, Command, Disposition};
 use crate::api::effect::Effect;
 use crate::api::ids::{ConnectionId, Receipt};
@@ -13,7 +17,7 @@ use crate::api::jms::Purpose;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::state::connection::behavior::PendingResults;
-use crate::state::connection::flow::{Delayed, Place, Waiting};
+use crate::state::connection::flow::{Delayed, Place, Turn, Waiting};
 use crate::state::connection::{Connection, Source};
 use crate::state::outbox::Safe;
 use crate::state::transaction::Target;
@@ -176,6 +180,118 @@ impl Broker {
         });
         for key in self.flow.acknowledging.clone() {
             self.admit_results(key, false, effects);
+        }
+        let waiting = self.flow.waiting().map(|(_, key)| key);
+        let held: Vec<_> = waiting
+            .filter(|key| self.clients.connections[*key].is_held)
+            .collect();
+        self.flow.held.extend(held);
+    }
+
+    /// Resumes the held connections that consume from a full destination. It need not be the one that blocks their
+    /// sends: two workers that feed each other would otherwise deadlock.
+    pub(super) fn release_consumers(&mut self, effects: &mut Vec<Effect>) {
+        for key in std::mem::take(&mut self.flow.held) {
+            let Some(connection) = self.clients.connections.get(key).filter(|it| it.is_held) else {
+                continue;
+            };
+            let lines = connection.waiting.iter();
+            let turns: Vec<_> = lines.map(|it| (it.turn, it.target)).collect();
+            if !turns.iter().any(|(turn, _)| self.can_free(key, turn.0)) {
+                continue;
+            }
+            for (turn, target) in turns {
+                if self.clients.connections[key].waiting_since(turn).is_none()
+                    || matches!(turn.0, Place::Batch | Place::Release(_))
+                {
+                    continue;
+                }
+                if self.may_overdraw(turn.0, target) {
+                    self.flow.overdrawn = Some(turn.0);
+                    self.go_on((key, turn), false, effects);
+                    self.flow.overdrawn = None;
+                } else {
+                    self.discard_waiting((key, turn), effects);
+                }
+            }
+        }
+    }
+
+    /// Whether a connection that waits for `place` has a consumer that can free space for this or another producer.
+    fn can_free(&self, key: Key<Connection>, place: Place) -> bool {
+        let is_shared = matches!(
+            place,
+            Place::Store | Place::Temp | Place::Memory | Place::Disk | Place::SpillSpace(_)
+        );
+        let consumers = self.clients.connections[key].subscriptions.values();
+        let mut sources =
+            consumers.flat_map(|it| self.clients.subscriptions[*it].acknowledged_sources());
+        sources.any(|source| match (source, self.target_of(source)) {
+            (Source::Feed(feed), Some(Target::Queue(_))) => {
+                self.is_full(Place::Queue(feed)) || is_shared && self.feeds[feed].depth() > 0
+            }
+            (Source::Feed(_), Some(Target::Topic(_))) if is_shared => true,
+            (_, Some(Target::Topic(topic))) => {
+                let places = [Place::Topic, Place::Spill, Place::SpillSpace];
+                places.into_iter().any(|place| self.is_full(place(topic)))
+            }
+            _ => false,
+        })
+    }
+
+    /// Whether more may be admitted beyond the limit. What only memory can hold has a lower cap.
+    fn may_overdraw(&self, place: Place, target: Target) -> bool {
+        let mut cap = self.limits.overdraft_bytes_max;
+        if !self.is_known(target) {
+            return true;
+        } else if self.is_temporary(target) {
+            cap = cap.min(self.limits.waiting_memory_bytes as u64);
+        }
+        let held = match target {
+            Target::Queue(key) => self.feeds[key].bytes(),
+            Target::Topic(_) => 0,
+        };
+        let bounds = self.bounds(place);
+        self.check_overdraft().is_ok() && bounds.iter().all(|it| it.excess_bytes(held) < cap)
+    }
+
+    /// Discards the expendable sends of a line. The others keep waiting, and so does a possible result of a job.
+    fn discard_waiting(&mut self, (key, turn): (Key<Connection>, Turn), effects: &mut Vec<Effect>) {
+        let connection = &mut self.clients.connections[key];
+        let kind = connection.behavior.pending_results;
+        let Some(line) = connection.waiting.iter_mut().find(|it| it.turn == turn) else {
+            return;
+        };
+        let (discarded, kept): (VecDeque<_>, _) = line
+            .commands
+            .drain(..)
+            .partition(|it| is_expendable(&it.command) && !is_result(kind, &it.command));
+        line.commands = kept;
+        if discarded.is_empty() {
+            return;
+        }
+        let freed: usize = discarded.iter().map(|it| bytes(&it.command)).sum();
+        line.bytes -= freed;
+        self.flow.waiting_bytes -= freed;
+        let refusal = line.refusal.clone();
+        for _ in &discarded {
+            self.count_refused(&refusal);
+        }
+        // What remains waits again, with a new first command.
+        self.go_on((key, turn), false, effects);
+        let connection = &mut self.clients.connections[key];
+        if connection.is_held
+            && !connection.has_many_waiting(&self.limits)
+            && self.flow.waiting_bytes < self.limits.waiting_bytes_max / 2
+        {
+            connection.is_held = false;
+            let (connection, peer) = (connection.id, connection.peer.clone());
+            effects.push(Effect::Resume { connection });
+            effects.push(Effect::Waits {
+                connection,
+                peer,
+                reason: refusal,
+            });
         }
     }
 
