@@ -403,6 +403,11 @@ pub enum Stall {
     OutstandingLimit {
         consumer: ConsumerStatus,
     },
+    /// The consumer holds messages, and has settled none for this time.
+    Unacknowledged {
+        consumer: ConsumerStatus,
+        stalled_ms: u64,
+    },
     /// Holds one of the consumers.
     NoSelectorMatches {
         consumer: ConsumerStatus,

@@ -79,9 +79,24 @@ pub(crate) struct ConsumerUsage {
     pub(crate) is_retroactive: bool,
     /// An advisory has reported its full prefetch, and it has not caught up since.
     pub(crate) is_reported_slow: bool,
+    /// While it holds messages: how many it had settled at the last sample, and since when.
+    holding: Option<(u64, u64)>,
 }
 
 impl ConsumerUsage {
+    /// `settled` counts the consumer's settled deliveries, and is `None` if it holds none.
+    pub(crate) fn sample(&mut self, settled: Option<u64>, now_ms: u64) {
+        if self.holding.map(|(before, _)| before) != settled {
+            self.holding = settled.map(|settled| (settled, now_ms));
+        }
+    }
+
+    /// For how long the consumer has held messages without settling one.
+    pub(crate) fn stalled_ms(&self, settled: Option<u64>, now_ms: u64) -> u64 {
+        let holding = self.holding.filter(|(before, _)| Some(*before) == settled);
+        holding.map_or(0, |(_, since_ms)| now_ms.saturating_sub(since_ms))
+    }
+
     pub(crate) fn new(subscribe: &Subscribe) -> Self {
         Self {
             requested_pending_max: subscribe.pending_max.unwrap_or(0),

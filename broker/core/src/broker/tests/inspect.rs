@@ -249,6 +249,30 @@ fn a_stall_follows_the_consumers() {
 }
 
 #[test]
+fn a_consumer_that_holds_messages_and_acknowledges_none_is_named() {
+    let mut harness = filled(Limits::default(), "ABCDEF");
+    for (number, name) in [(1, "abandoned"), (2, "working")] {
+        consume(&mut harness, number, |one| {
+            one.name = Some(name.to_owned());
+            one.credit = 3;
+        });
+    }
+    let working = harness.delivered().split_off(3);
+    let pass = |harness: &mut Harness| harness.tick(harness.now_ms + 6_000);
+    pass(&mut harness);
+    for delivery in &working[..2] {
+        assert_eq!(stalls(&harness), []);
+        harness.accept(delivery);
+        pass(&mut harness);
+    }
+    assert!(matches!(
+        &stalls(&harness)[..],
+        [Stall::Unacknowledged { consumer, stalled_ms: 12_000 }]
+            if consumer.id == "abandoned" && consumer.in_flight == 3
+    ));
+}
+
+#[test]
 fn a_prepared_transaction_is_a_stall() {
     let mut harness = filled(Limits::default(), "A");
     consume(&mut harness, 1, |_| {});

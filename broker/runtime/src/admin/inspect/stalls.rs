@@ -102,6 +102,24 @@ fn describe(status: &wire::DestinationStatus, stall: &Stall) -> wire::Problem {
             ),
             "Acknowledge messages sooner, or lower the prefetch of consumers that receive large messages.",
         ),
+        Stall::Unacknowledged {
+            consumer,
+            stalled_ms,
+        } => (
+            "unacknowledged",
+            if *stalled_ms >= UNACKNOWLEDGED_MS {
+                "warning"
+            } else {
+                "info"
+            },
+            format!(
+                "Consumer {} holds {}, and has acknowledged none for {} s.",
+                named(consumer),
+                messages(consumer.in_flight),
+                stalled_ms / 1000
+            ),
+            "If the consumer is stuck or abandoned, close its connection, which requeues the messages. A policy with abort_slow_consumer_after and abort_slow_consumer_when = \"stalled\" closes such consumers automatically.",
+        ),
         Stall::NoSelectorMatches { consumer, messages } => (
             "no_selector_matches",
             "warning",

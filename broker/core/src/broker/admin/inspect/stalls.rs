@@ -4,7 +4,8 @@ use std::cmp::Reverse;
 
 use crate::api::admin::{ConsumerStatus, Destination, Failure, Stall};
 use crate::broker::Broker;
-use crate::state::connection::Subscription;
+use crate::broker::outbound::expiry::LOOKS_MAX;
+use crate::state::connection::{Source, Subscription};
 use crate::state::queue::feed::{Feed, Lane, Owner};
 use crate::state::spill::Subscriber;
 use crate::state::topic::Topic;
@@ -13,6 +14,15 @@ use crate::util::slab::Key;
 
 /// Consumers or subscriptions that are named for one kind of stall.
 const NAMED_MAX: usize = 5;
+
+/// A consumer that holds messages and settles none for this long is named.
+const UNACKNOWLEDGED_MS: u64 = 10_000;
+
+/// The number of deliveries that a consumer has settled, if it holds further ones.
+fn settled_while_holding(consumer: &Subscription) -> Option<u64> {
+    let holds = !consumer.outstanding.is_empty() && consumer.stream.is_none();
+    holds.then(|| consumer.acknowledgements().0)
+}
 
 impl Broker {
     /// The reasons why a destination's messages are held up; empty if there are none.
@@ -29,6 +39,7 @@ impl Broker {
                     .saturating_sub(feed.backlog.open().len() as u64);
                 stalls.extend(self.dispatch_stall(feed, waiting, target));
                 stalls.extend(self.holds(key, target));
+                stalls.extend(self.unacknowledged(key, target));
             }
             Target::Topic(key) => {
                 let topic = &self.topics[key];
@@ -136,6 +147,39 @@ impl Broker {
         stalls
     }
 
+    /// Samples the progress of some consumers, from `next` on, so that acknowledgements need not record a time.
+    pub(in crate::broker) fn sample_consumers(&mut self, mut next: usize) -> usize {
+        let consumers = &mut self.clients.subscriptions;
+        let some = consumers.look_on(&mut next, LOOKS_MAX);
+        let samples: Vec<_> = some
+            .map(|(key, it)| (key, settled_while_holding(it)))
+            .collect();
+        for (key, settled) in samples {
+            consumers[key].usage.sample(settled, self.now_ms);
+        }
+        next
+    }
+
+    /// The consumers that have held messages of a feed for the longest time without settling one.
+    fn unacknowledged(&self, key: Key<Feed>, target: Target) -> impl Iterator<Item = Stall> {
+        let stalled = self.feeds[key].consumers.iter().filter_map(|member| {
+            let consumer = self.head(*member);
+            let settled = settled_while_holding(consumer);
+            let stalled_ms = consumer.usage.stalled_ms(settled, self.now_ms);
+            let mut held = consumer.outstanding.values();
+            (stalled_ms >= UNACKNOWLEDGED_MS
+                && held.any(|entry| consumer.source_of(entry) == Source::Feed(key)))
+            .then_some((stalled_ms, *member))
+        });
+        let mut stalled: Vec<_> = stalled.collect();
+        stalled.sort_by_key(|(stalled_ms, _)| Reverse(*stalled_ms));
+        let named = stalled.into_iter().take(NAMED_MAX);
+        named.map(move |(stalled_ms, member)| Stall::Unacknowledged {
+            consumer: self.named_consumer(member, target),
+            stalled_ms,
+        })
+    }
+
     fn slow_subscribers(&self, topic: &Topic, target: Target) -> Vec<Stall> {
         let all = topic.subscribers.iter().map(|key| (*key, self.head(*key)));
         let mut slow: Vec<_> = all.filter(|(_, one)| !one.pending.is_empty()).collect();
@@ -182,6 +226,7 @@ impl Broker {
                     self.dispatch_stall(feed, messages, target)
                 }
             });
+            stalls.extend(self.unacknowledged(key, target));
             stalls
         });
         let stalled = stalls.filter(|stalls| !stalls.is_empty());
