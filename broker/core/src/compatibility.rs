@@ -57,7 +57,7 @@ pub enum Difference {
     StompUnknownValue,
     /// `activemq.subscriptionName` without a `client-id`
     StompDurableWithoutClientId,
-    /// STOMP headers of other brokers, such as `durable:true`
+    /// RabbitMQ's SUBSCRIBE headers `durable`, `persistent`, `prefetch-count` and `no-local`
     StompForeignHeaders,
     /// A STOMP connection receives its own temporary `reply-to`
     StompOwnReplyTo,

@@ -82,7 +82,7 @@ impl Session {
             must_exist: browse && frame.header("must-exist") == Some("true"),
             durable: durable.map(str::to_owned),
             shared: shared.map(str::to_owned),
-            no_local: NO_LOCAL_NAMES.into_iter().any(|name| flag(frame, name)),
+            no_local: self.no_local(frame),
             retroactive: flag(frame, "activemq.retroactive"),
             pending_max: pending_max(frame),
             selector: selector(frame),
@@ -100,7 +100,7 @@ impl Session {
         let has_owner = self.has_client_id || shared_name(frame).is_some();
         match durable_name(frame)? {
             // Clients carry these flags along, and ActiveMQ ignores them. Queues are durable anyway.
-            Durable::ById(_) if is_to_queue || !has_owner => None,
+            Durable::ById(_) if is_to_queue || !has_owner || self.ignores_rabbitmq() => None,
             // ActiveMQ makes up a client id, so nobody can resume the subscription there either.
             Durable::Named(_)
                 if !is_to_queue
@@ -111,6 +111,16 @@ impl Session {
             }
             durable => Some(durable.name()),
         }
+    }
+
+    /// Portable clients send RabbitMQ's headers to every broker, and rely on ActiveMQ to ignore them.
+    fn ignores_rabbitmq(&self) -> bool {
+        self.selects(Difference::StompForeignHeaders)
+    }
+
+    fn no_local(&self, frame: &Frame) -> bool {
+        let [activemq, rabbitmq] = NO_LOCAL_NAMES.map(|name| flag(frame, name));
+        activemq || rabbitmq && !self.ignores_rabbitmq()
     }
 
     /// ActiveMQ reads an unknown mode as `auto`, which loses messages if the client meant another.
@@ -209,7 +219,7 @@ impl Session {
     /// A STOMP client cannot pull messages, so a prefetch of 0 means 1. RabbitMQ's 0 means no wish.
     fn credit(&self, frame: &Frame) -> Option<u32> {
         let [activemq, rabbitmq] = PREFETCH_NAMES.map(|name| number::<u32>(frame, name));
-        let credit = activemq.or(rabbitmq.filter(|count| *count > 0))?;
+        let credit = activemq.or(rabbitmq.filter(|count| *count > 0 && !self.ignores_rabbitmq()))?;
         Some(credit.clamp(1, self.config.prefetch_max))
     }
 }

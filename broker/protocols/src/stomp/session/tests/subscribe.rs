@@ -125,6 +125,37 @@ fn a_durable_subscription_may_have_its_id_for_a_name() {
 }
 
 #[test]
+fn compatibility_ignores_the_headers_of_rabbitmq() {
+    for (headers, expected) in [
+        ("durable:true\nauto-delete:false", "credit=32767"),
+        (
+            "persistent:true\nprefetch-count:1\nno-local:true",
+            "credit=32767",
+        ),
+        (
+            "durable:true\nactivemq.subscriptionName:d",
+            "credit=1000 durable=d",
+        ),
+        ("durable-subscription-name:d", "credit=1000 durable=d"),
+    ] {
+        let mut talk = Talk::configured(crate::SessionConfig {
+            compatibility: replicamq_core::Compatibility::ActiveMq,
+            ..crate::SessionConfig::default()
+        });
+        talk.says("CONNECT\nclient-id:c\n\n\0");
+        talk.hears();
+        talk.receipt(0);
+        talk.says(&format!(
+            "SUBSCRIBE\nid:s\ndestination:/topic/a\n{headers}\n\n\0"
+        ));
+        assert_eq!(
+            talk.hears(),
+            [format!("subscribe 1 /topic/a Auto {expected}")]
+        );
+    }
+}
+
+#[test]
 fn names_that_are_kept_have_a_limit() {
     let long = "x".repeat(1_025);
     for frame in [
