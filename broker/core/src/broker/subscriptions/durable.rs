@@ -260,6 +260,7 @@ impl Broker {
         if feed.consumers.len() > 1 {
             return;
         }
+        feed.was_resumed |= durable.record.left_ms != 0 || feed.backlog.recovered_below > 0;
         durable.record.left_ms = 0;
         let topic = &mut self.topics[durable.topic];
         if !topic.awake.contains(key) {

@@ -290,3 +290,29 @@ fn a_prepared_transaction_is_a_stall() {
     harness.run();
     assert_eq!(stalls(&harness), [Stall::Prepared { messages: 1 }]);
 }
+
+#[test]
+fn an_offline_subscription_that_fills_the_store_is_named_unless_it_was_resumed() {
+    for is_resumed in [false, true] {
+        let mut harness = Harness::connected(Limits {
+            store_bytes_max: 100_000,
+            ..Limits::default()
+        });
+        harness.tick(1_000);
+        for _ in 0..=u8::from(is_resumed) {
+            harness.connect_durable("/topic/t");
+            harness.step(D, crate::Command::Disconnect);
+        }
+        let mut named_after = |count| {
+            for _ in 0..count {
+                harness.send(A, "/topic/t", &"x".repeat(1_000));
+            }
+            harness.run();
+            let named = harness.broker.abandoned_durables();
+            Vec::from_iter(named.iter().map(|it| (it.name.clone(), it.depth)))
+        };
+        assert_eq!(named_after(5), []);
+        let expected = (!is_resumed).then(|| ("d".to_owned(), 25));
+        assert_eq!(named_after(20), Vec::from_iter(expected));
+    }
+}

@@ -168,6 +168,8 @@ pub(crate) struct Feed {
     pub(crate) counters: Counters,
     pub(crate) usage: Usage,
     pub(crate) oldest: Option<Oldest>,
+    /// A consumer has returned to this durable subscription since this node became master.
+    pub(crate) was_resumed: bool,
 }
 
 /// Which of a feed's messages, and for whom.
@@ -234,6 +236,7 @@ impl Feed {
             counters: Counters::default(),
             usage: Usage::default(),
             oldest: None,
+            was_resumed: false,
         }
     }
 

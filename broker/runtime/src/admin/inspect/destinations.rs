@@ -174,6 +174,13 @@ impl AdminHandle {
         self.query(|broker| {
             let (totals, mqtt) = (broker.totals(), broker.mqtt_totals());
             let history = broker.history_totals();
+            let abandoned = broker.abandoned_durables().into_iter();
+            let abandoned = abandoned.map(|it| wire::AbandonedSubscription {
+                client_id: it.client_id,
+                name: it.name,
+                topics: it.topics,
+                depth: it.depth,
+            });
             Ok(wire::BrokerTotals {
                 broker_id: broker.broker_id().unwrap_or_default().to_owned(),
                 epoch: broker.epoch(),
@@ -197,6 +204,7 @@ impl AdminHandle {
                     .map(reached_limit)
                     .collect(),
                 rejecting_duplicates: totals.rejecting_duplicates,
+                abandoned_subscriptions: abandoned.collect(),
                 memory_bytes: totals.memory_bytes,
                 memory_bytes_max: totals.memory_bytes_max,
                 store_bytes: totals.store_bytes,

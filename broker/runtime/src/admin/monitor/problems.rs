@@ -315,6 +315,14 @@ impl Problems {
                 "Restart those consumers, or turn off checkForDuplicates in their broker URL.";
             self.add(WARNING, "duplicates_rejected", summary, remedy);
         }
+        for it in &totals.abandoned_subscriptions {
+            let summary = format!(
+                "Durable subscription {:?} of client id {:?} has not been resumed, and keeps {} messages of {}.",
+                it.name, it.client_id, it.depth, it.topics
+            );
+            let remedy = "Start its consumer, or remove it with `replicamq durable delete`. If a STOMP client sends durable:true with a new id at each start, set compatibility = \"activemq\".";
+            self.add(WARNING, "subscription_abandoned", summary, remedy);
+        }
         if let Some(summary) = near_limit("store", totals.store_bytes, totals.store_bytes_max) {
             let remedy = "Consume or purge messages, or raise store_bytes_max. Producers block at the limit.";
             self.add(WARNING, "store_near_limit", summary, remedy);

@@ -8,7 +8,14 @@ use crate::broker::Broker;
 use crate::selector::as_written;
 use crate::state::queue::feed::{Feed, Owner};
 use crate::state::topic::collection::DurableKey;
+use crate::state::transaction::Target;
 use crate::util::slab::Key;
+
+/// This much is reported even if the store has no limit, or a far higher one.
+const ABANDONED_BYTES: u64 = 1 << 30;
+
+/// The abandoned subscriptions that are named.
+const ABANDONED_MAX: usize = 5;
 
 /// One durable subscription.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -81,6 +88,33 @@ impl Broker {
                 }
             }
         }
+    }
+
+    /// Some offline subscriptions that nobody has resumed, each of which keeps a quarter of what its topic may store.
+    #[doc(hidden)]
+    pub fn abandoned_durables(&self) -> Vec<DurableStatus> {
+        let is_abandoned = |key: &Key<Feed>| {
+            let feed = &self.feeds[*key];
+            let Owner::Durable(durable) = &feed.owner else {
+                return false;
+            };
+            let topic = &self.topics[durable.topic].record;
+            let much = match self.effective_bytes_max(Target::Topic(durable.topic)) / 4 {
+                0 => ABANDONED_BYTES,
+                quarter => quarter.min(ABANDONED_BYTES),
+            };
+            let messages = topic
+                .messages
+                .unwrap_or(topic.next_sequence - topic.trimmed);
+            !feed.was_resumed
+                && topic.bytes >= much
+                && (topic.bytes / messages.max(1)).saturating_mul(self.depth_of(*key)) >= much
+        };
+        let all = self.durables.by_name.values().copied();
+        all.filter(|key| !self.is_in_use(*key) && self.durable_feeds(*key).iter().any(is_abandoned))
+            .take(ABANDONED_MAX)
+            .map(|key| self.durable_status(key))
+            .collect()
     }
 
     pub(in crate::broker) fn depth_of(&self, key: Key<Feed>) -> u64 {
