@@ -526,11 +526,7 @@ impl Broker {
         if name.len() <= self.limits.name_bytes_max {
             return Ok(());
         }
-        Err(Refusal::LimitReached {
-            what,
-            limit: self.limits.name_bytes_max as u64,
-            cure: "choose a shorter one",
-        })
+        Err(Refusal::name_too_long(what, self.limits.name_bytes_max))
     }
 }
 

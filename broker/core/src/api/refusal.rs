@@ -227,6 +227,31 @@ pub enum Refusal {
     },
 }
 
+impl Refusal {
+    /// Identifies the refusals of [`Self::name_too_long`]. Programs match the released variant, which has no field for a kind.
+    const SHORTEN_NAME: &'static str = "choose a shorter one";
+
+    pub(crate) fn name_too_long(what: &'static str, limit: usize) -> Self {
+        Self::LimitReached {
+            what,
+            limit: limit as u64,
+            cure: Self::SHORTEN_NAME,
+        }
+    }
+
+    /// Whether a client id or another name was too long.
+    #[doc(hidden)]
+    pub fn is_name_too_long(&self) -> bool {
+        matches!(
+            self,
+            Self::LimitReached {
+                cure: Self::SHORTEN_NAME,
+                ..
+            }
+        )
+    }
+}
+
 /// Why something cannot be done with a branch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum BranchFault {

@@ -165,10 +165,7 @@ impl Session {
 
 /// Of the limits that `Command::Connect` can reach, those on a length concern the client id.
 fn is_about_client_id(refusal: &Refusal) -> bool {
-    match refusal {
-        Refusal::LimitReached { what, .. } => what.starts_with("the length"),
-        _ => matches!(refusal, Refusal::ClientIdInUse { .. }),
-    }
+    refusal.is_name_too_long() || matches!(refusal, Refusal::ClientIdInUse { .. })
 }
 
 fn will(will: &packet::Will<'_>) -> Result<Will, Fault> {
