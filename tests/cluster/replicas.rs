@@ -232,13 +232,15 @@ fn a_replica_whose_master_dies_in_mid_checkpoint_votes_and_takes_another() {
 
 #[test]
 fn what_only_a_dead_master_had_is_cut_when_it_returns() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::start_with(PATIENT);
     let queue = "/queue/divergent";
     let master = cluster.master();
     let mut client = Client::connect(cluster.nodes[master].stomp).unwrap();
     client.send(queue, "kept").unwrap();
-    for replica in cluster.replicas() {
-        cluster.nodes[replica].kill();
+    // A process can take longer than the lease to die, so the replicas are only frozen until the master has the sends.
+    let replicas = cluster.replicas();
+    for replica in replicas {
+        cluster.nodes[replica].signal("STOP");
     }
     // It may go on for its lease, and acknowledges nothing meanwhile.
     for number in 0..100 {
@@ -256,7 +258,9 @@ fn what_only_a_dead_master_had_is_cut_when_it_returns() {
         let own = member(&status, &cluster.nodes[master].name)?;
         (own["durable"].as_u64() > own["committed"].as_u64()).then_some(())
     });
-    cluster.nodes[master].kill();
+    for node in replicas.into_iter().chain([master]) {
+        cluster.nodes[node].kill();
+    }
     let said = client.rest();
     assert!(said.is_empty(), "acknowledged by one of three: {said:?}");
 
