@@ -8,6 +8,7 @@ import pytest
 
 from support.brokers.nodes import until
 from support.brokers.resizable import finish
+from support.brokers.servers import Broker
 from support.clients import mqtt
 from support.clients.amqp import Amqp
 from support.clients.stomp import Client
@@ -72,6 +73,16 @@ def test_the_deadline_reports_what_remained_and_the_backlog_is_spread(new_cluste
 
 
 @pytest.mark.timing
+def test_a_transfer_flags_only_dispatched_messages(new_cluster, stack):
+    cluster = new_cluster().start()
+    sent = cluster.fill("/queue/jobs", 10)
+    subscriber(stack, cluster.serving(), "/queue/jobs", prefetch_count="2").take(2)
+    finish(cluster.spawn("cluster", "transfer", "--drain", "200ms"))
+    frames = subscriber(stack, cluster.serving(), "/queue/jobs").take(10)
+    assert [frame.body for frame in frames if frame.headers.get("redelivered") == "true"] == sent[:2]
+
+
+@pytest.mark.timing
 @pytest.mark.parametrize("event", ["stop", "switchover"])
 def test_a_stop_and_a_switchover_wait_too(new_pair, stack, event):
     pair = new_pair().start()
@@ -90,6 +101,18 @@ def test_a_stop_and_a_switchover_wait_too(new_pair, stack, event):
         master.start()
     assert "1 unacknowledged message(s)" in master.log()
     assert pair.primary.drain("/queue/jobs") == sent[1:]
+
+
+@pytest.mark.timing
+def test_a_stop_flags_only_dispatched_messages(tmp_path, stack):
+    with Broker(tmp_path) as broker:
+        worker = subscriber(stack, broker, "/queue/jobs", prefetch_count="2")
+        for number in range(10):
+            worker.send("/queue/jobs", str(number))
+        worker.take(2)
+        broker.stop()
+        frames = subscriber(stack, broker.start(), "/queue/jobs").take(10)
+    assert [frame.body for frame in frames if frame.headers.get("redelivered") == "true"] == [b"0", b"1"]
 
 
 @pytest.mark.long
