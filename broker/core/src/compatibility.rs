@@ -29,7 +29,6 @@ impl Compatibility {
 #[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-#[expect(clippy::doc_markdown, reason = "the descriptions quote the manual")]
 pub enum Difference {
     /// STOMP SEND repeated with the same `message-id` and content
     StompRepeatedSend,
