@@ -77,17 +77,10 @@ impl Message {
     /// The message as the core and all protocols know it, and when it is to be delivered, if not at once.
     /// Of what other brokers wrote into it nothing is kept.
     pub fn into_stored(self) -> Result<(store::Message, Option<Schedule>), Unfit> {
-        self.into_stored_with(false)
+        self.into_stored_in(false, Compatibility::Native)
     }
 
     /// With `keeps_user_id`, the sender's `JMSXUserID` is stored too, both the field and the property.
-    pub(super) fn into_stored_with(
-        self,
-        keeps_user_id: bool,
-    ) -> Result<(store::Message, Option<Schedule>), Unfit> {
-        self.into_stored_in(keeps_user_id, Compatibility::Native)
-    }
-
     /// `compatibility` decides which scheduling properties are accepted.
     pub(super) fn into_stored_in(
         mut self,

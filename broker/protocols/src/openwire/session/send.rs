@@ -108,7 +108,8 @@ impl Session {
         sent: Message,
     ) -> Result<(store::Message, Option<Schedule>), Unfit> {
         let Some(missing) = self.decoder.missing() else {
-            let (mut message, schedule) = sent.into_stored_with(self.config.keeps_user_id)?;
+            let (mut message, schedule) =
+                sent.into_stored_in(self.config.keeps_user_id, self.config.compatibility)?;
             message.external_body = marker(self.decoder.chunked_bytes());
             return Ok((message, schedule));
         };
