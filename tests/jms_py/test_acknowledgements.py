@@ -428,3 +428,17 @@ def test_policy_trusts_the_order_of_a_batch_of_mixed_priorities(
         assert worker.receive(3) == [0, 1, 2]
         worker.finish()
         assert scenario.remaining() == [3]
+
+
+@pytest.mark.parametrize("window", [0, 100_000])
+@pytest.mark.matrix
+def test_job_outlives_its_refused_asynchronous_result(jvm: subprocess.Popen[str], window: int, tmp_path: Path) -> None:
+    policies = POLICIES + '[[policy]]\nqueue = "results"\nqueue_messages_max = 1\nsend_fail_if_no_space = true\n'
+    with Broker(tmp_path, policies) as broker, Scenario(jvm, broker, "queue://work", SIZES["small"]) as scenario:
+        scenario.producer.call("send", "queue://results", 0, 0, 4, 0)
+        worker = scenario.start_worker("CLIENT", "jms.useAsyncSend=true", f"jms.producerWindowSize={window}")
+        scenario.send()
+        worker.receive()
+        worker.call("send", "queue://results", 1, 0, 4, 0)
+        worker.finish()
+        assert scenario.remaining() == [0]

@@ -16,6 +16,7 @@ use crate::state::agenda::{Agenda, Reading};
 use crate::state::connection::behavior::{Behavior, OnRefusal};
 use crate::state::connection::flow::Flow;
 use crate::state::connection::origin::Origin;
+use crate::state::connection::ranges::results::JmsResult;
 use crate::state::connection::{Clients, Connection, Subscription};
 use crate::state::discard::Discards;
 use crate::state::duplicate::Duplicates;
@@ -231,11 +232,14 @@ impl Broker {
         );
         let begin = effects.len();
         let is_result = is_send && transaction_of(&command).is_none();
+        let result = JmsResult::of(&command);
         let mut ran = self.run(connection, command, effects);
         if is_result {
             self.note_result(connection, receipt, &mut ran);
         }
         if is_send && let Err(refusal) = &ran {
+            self.clients
+                .note_refused_result(connection, result, refusal);
             self.count_refused(refusal);
         }
         self.await_release(connection, receipt);

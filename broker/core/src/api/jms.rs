@@ -16,6 +16,9 @@ pub struct Details {
     /// Redeliveries reach this client under their original producer id. It may then discard a
     /// redelivery and acknowledge its older copy instead.
     pub keeps_producer_id: bool,
+    /// Since the consumer's last acknowledgement, its session made a persistent send that it did not await, and
+    /// that was refused before it reached the core.
+    pub follows_refused_send: bool,
     pub purpose: Purpose,
     pub consumer: Traits,
 }
@@ -44,4 +47,6 @@ pub struct Traits {
     pub announces_redeliveries: bool,
     /// It may still hold copies from an earlier connection.
     pub has_reconnected: bool,
+    /// Its connection makes persistent sends whose receipts only open a producer window.
+    pub sends_with_window: bool,
 }

@@ -29,6 +29,7 @@ use crate::broker::{Broker, owed};
 use crate::policy::Policy;
 use crate::state::body::external_bytes;
 use crate::state::connection::flow::{Delayed, Place, Turn};
+use crate::state::connection::ranges::results::JmsResult;
 use crate::state::connection::{Connection, Source};
 use crate::state::entry::{Held, cost};
 use crate::state::outbox::Safe;
@@ -549,6 +550,9 @@ impl Broker {
                 self.count_refused(&waiting.refusal);
             }
             keep_jobs(results, &command, &mut commands);
+            let result = JmsResult::of(&command);
+            self.clients
+                .note_refused_result(connection, result, &waiting.refusal);
             let refused = (owed(&command), waiting.refusal.clone());
             self.refuse(connection, refused, effects);
         }

@@ -37,6 +37,8 @@ impl Broker {
     ) -> Result<Safe, Refusal> {
         let key = self.subscription(connection, acknowledge.subscription);
         let key = key.inspect_err(|_| self.acknowledge_adopted(connection, acknowledge))?;
+        let failure = self.clients.subscriptions[key].fail_job(acknowledge);
+        let acknowledge = failure.as_ref().unwrap_or(acknowledge);
         let safe = self.settle_named(key, acknowledge, effects);
         if let (Err(Refusal::DeliveryUnknown), Some(id)) = (&safe, acknowledge.transaction) {
             self.note_refused(key, id, acknowledge);

@@ -232,6 +232,52 @@ fn the_order_of_a_connection_that_was_seen_to_sort_is_not_trusted() {
     assert_eq!(harness.depth("other"), 2);
 }
 
+#[test]
+fn a_refused_and_unawaited_send_fails_the_next_acknowledgement_of_its_session() {
+    // The session, whether the send is persistent and has a receipt, whether that only opens a window.
+    for (session, persistent, has_receipt, sends_with_window, is_kept) in [
+        (7, true, false, false, true),
+        (7, true, true, true, true),
+        (7, true, true, false, false),
+        (7, false, false, false, false),
+        (8, true, false, false, false),
+    ] {
+        for wait_ms in [0, 1_000] {
+            let mut harness = Harness::connected(limited(&Settings {
+                queue_messages_max: Some(1),
+                send_fail_if_no_space: Some(wait_ms == 0),
+                send_fail_if_no_space_after_ms: Some(wait_ms),
+                ..Settings::default()
+            }));
+            consume(&mut harness, "ID:d");
+            harness.subscribe_with(D, 2, "jobs", |it| it.name = Some("ID:d:7:1".to_owned()));
+            harness.send(A, "jobs", "job");
+            harness.send(A, "results", "fills it");
+            harness.run();
+            let job = harness.delivered();
+            let result = Message {
+                id: format!("ID:d:{session}:1:1"),
+                persistent,
+                ..message("/queue/results", "result")
+            };
+            harness.send_with(D, result, |it| {
+                it.receipt = it.receipt.filter(|_| has_receipt)
+            });
+            harness.tick(harness.broker.now_ms + wait_ms);
+            harness.run();
+            assert_eq!(std::mem::take(&mut harness.refusals).len(), 1);
+            acknowledge(&mut harness, &[&job[0]], |_, details| {
+                details.consumer.sends_with_window = sends_with_window;
+            });
+            assert_eq!(harness.depth("jobs"), u64::from(is_kept));
+            for again in harness.delivered() {
+                acknowledge(&mut harness, &[&again], |_, _| {});
+            }
+            assert_eq!(harness.depth("jobs"), 0);
+        }
+    }
+}
+
 fn reject_duplicate(harness: &mut Harness, delivery: &Delivery, keeps_producer_id: bool) {
     acknowledge(harness, &[delivery], |it, details| {
         it.disposition = Disposition::Poisoned;

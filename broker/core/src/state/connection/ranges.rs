@@ -20,6 +20,7 @@
 //! usually identify them. Otherwise they are redelivered, after [`DOUBT_MS`] or beyond [`DOUBTS_MAX`].
 
 mod refused;
+pub(crate) mod results;
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Unbounded};
@@ -146,6 +147,8 @@ pub(crate) struct Ranges {
     /// The least urgent level among the withdrawn deliveries that the client may still hold and count.
     withdrawn_level: Option<usize>,
     pub(crate) refused: Refused,
+    /// The broker has refused a send of the consumer's session since its last acknowledgement.
+    refused_result: Option<results::Awaited>,
     sorts_by_priority: bool,
     pub(crate) order: Order,
     /// It acknowledges ranges in transactions, so it does not reorder.

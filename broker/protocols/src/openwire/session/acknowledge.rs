@@ -77,6 +77,7 @@ impl Session {
             Absent::Jms(Box::new(Details {
                 first_id: first_id.filter(|_| !is_one).map(text),
                 is_stale,
+                follows_refused_send: self.take_refused_send(subscription, ack),
                 ..self.details(last_id, kind, purpose)
             }))
         } else if is_stale
@@ -107,6 +108,13 @@ impl Session {
         self.track_retries(subscription, ack, if is_one { last } else { first });
         out.commands.append(&mut self.later);
         Ok(())
+    }
+
+    /// Whether this is the consumer's first acknowledgement since the session refused an unawaited send.
+    fn take_refused_send(&mut self, subscription: SubscriptionId, ack: &MessageAck) -> bool {
+        let consumer = self.consumers.get_mut(subscription);
+        matches!(ack.ack_type, STANDARD | INDIVIDUAL)
+            && consumer.is_some_and(|it| std::mem::take(&mut it.follows_refused_send))
     }
 
     /// Follows the copies that a `failover:` client retries after a rollback. `first` begins the acknowledgement.

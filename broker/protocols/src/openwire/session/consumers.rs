@@ -28,6 +28,8 @@ pub(super) struct Consumer {
     pub(super) kind: Kind,
     pub(super) rollback: RollbackCheck,
     pub(super) retries: Retries,
+    /// See [`replicamq_core::jms::Details::follows_refused_send`].
+    pub(super) follows_refused_send: bool,
     /// If it gets copies of what is published to a topic.
     copies: Option<Copies>,
 }
@@ -116,6 +118,14 @@ impl Consumers {
         }
     }
 
+    pub(super) fn note_refused_send(&mut self, session: i64) {
+        for id in self.of_session(session) {
+            if let Some(consumer) = self.by_id.get_mut(&id) {
+                consumer.follows_refused_send |= consumer.first.is_some();
+            }
+        }
+    }
+
     /// Whether its client got this before the connection broke.
     pub(super) fn had_before(&self, id: SubscriptionId, delivery: DeliveryId) -> bool {
         let first = self.by_id.get(&id).and_then(|consumer| consumer.first);
@@ -140,6 +150,7 @@ impl Consumers {
             kind,
             rollback: RollbackCheck::default(),
             retries: Retries::default(),
+            follows_refused_send: false,
             copies,
         };
         self.by_id.insert(subscription, consumer);

@@ -68,7 +68,15 @@ impl Session {
         // transaction, which ends with the connection.
         let may_come_again =
             transaction.is_none() && (sent.persistent || sent.base.response_required);
-        let (message, schedule) = match (self.stored(sent), transaction) {
+        let is_unawaited_result =
+            transaction.is_none() && sent.persistent && !sent.base.response_required;
+        self.redelivery.traits.sends_with_window |= is_unawaited_result && answer.is_some();
+        let session = sent.producer_id.as_ref().map(|id| id.session_id);
+        let stored = self.stored(sent);
+        if let Some(session) = session.filter(|_| is_unawaited_result && stored.is_err()) {
+            self.consumers.note_refused_send(session);
+        }
+        let (message, schedule) = match (stored, transaction) {
             (Ok(stored), _) => stored,
             (Err(unfit @ Unfit::NoDestination), None) => return Err(Exception::from(unfit).into()),
             (Err(unfit), None) => {

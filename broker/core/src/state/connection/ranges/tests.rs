@@ -15,6 +15,7 @@ const CURRENT: Traits = Traits {
     is_optimized: false,
     announces_redeliveries: true,
     has_reconnected: false,
+    sends_with_window: false,
 };
 const OLD: Traits = Traits {
     announces_redeliveries: false,

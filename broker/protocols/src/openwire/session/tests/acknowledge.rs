@@ -171,6 +171,36 @@ fn details(talk: &mut Talk) -> Details {
     panic!("the last command is not a JMS acknowledgement");
 }
 
+#[test]
+fn only_the_next_acknowledgement_of_the_session_follows_its_refused_and_unawaited_send() {
+    for (session_id, persistent, response_required, follows) in [
+        (1, true, false, true),
+        (2, true, false, false),
+        (1, false, false, false),
+        (1, true, true, false),
+    ] {
+        let mut talk = consuming();
+        // It has no destination.
+        talk.says(crate::openwire::Message {
+            base: BaseCommand {
+                command_id: 3,
+                response_required,
+            },
+            producer_id: Some(ProducerId {
+                connection_id: OWN.into(),
+                session_id,
+                value: 1,
+            }),
+            persistent,
+            ..Default::default()
+        });
+        for expected in [follows, false] {
+            talk.says(ack(2, 1, 1));
+            assert_eq!(details(&mut talk).follows_refused_send, expected);
+        }
+    }
+}
+
 fn dispatched_id(talk: &mut Talk) -> MessageId {
     let frame = talk.decoder.decode(&mut talk.out.write).unwrap();
     let Some(Structure::MessageDispatch(dispatch)) = frame else {
