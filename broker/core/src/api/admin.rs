@@ -429,6 +429,10 @@ pub enum Stall {
     Prepared {
         messages: usize,
     },
+    /// Acknowledged messages were delivered again, which the policy `trust_delivery_order` would have avoided.
+    AvoidableRepeats {
+        messages: u64,
+    },
     /// Messages that are assigned to another broker, which refuses them or is disconnected.
     Bridge {
         broker: String,

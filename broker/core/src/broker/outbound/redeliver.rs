@@ -194,6 +194,9 @@ impl Broker {
             }
             None => return,
         }
+        if let Source::Feed(feed) = subscription.source {
+            self.feeds[feed].failed.avoidable_repeats += ranges.avoidable_repeats();
+        }
         let withdrawn = ranges.withdraw(&subscription.outstanding);
         self.redeliver_uncounted(key, withdrawn, effects);
     }

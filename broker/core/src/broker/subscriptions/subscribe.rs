@@ -372,6 +372,9 @@ impl Broker {
         let source = subscription.source;
         let feed = match source {
             Source::Feed(feed) => {
+                if let Some(ranges) = &subscription.ranges {
+                    self.feeds[feed].failed.avoidable_repeats += ranges.avoidable_repeats();
+                }
                 let outstanding = std::mem::take(&mut subscription.outstanding);
                 for (_, entry) in outstanding {
                     self.give_back(source, key, entry);

@@ -3,12 +3,13 @@
 use replicamq_proto::store::v1::Message;
 
 use super::harness::*;
+use crate::admin::{Destination, Stall};
 use crate::jms::{Details, Purpose};
 use crate::message::header::header;
 use crate::state::connection::ranges::DOUBT_MS;
 use crate::{
-    Absent, Acknowledge, Command, DeadLetterQueue, Delivery, Disposition, Limits, Peer, Refusal,
-    Settings, TransactionId,
+    Absent, Acknowledge, Command, DeadLetterQueue, Delivery, DestinationKind, Disposition, Limits,
+    Peer, Refusal, Settings, TransactionId,
 };
 
 /// Connects D as a JMS consumer of `q`, with a prefetch of 10.
@@ -218,6 +219,26 @@ fn a_policy_removes_a_batch_of_mixed_priorities() {
         let (mut harness, all) = with_mixed_priorities(is_trusted);
         acknowledge(&mut harness, &[&all[0], &all[1], &all[2]], |_, _| {});
         assert_eq!(harness.depth("q"), depth);
+    }
+}
+
+#[test]
+fn only_repeats_that_the_policy_would_have_avoided_are_reported() {
+    for (is_trusted, finishes, expected) in [(false, false, 1), (false, true, 0), (true, false, 0)]
+    {
+        let (mut harness, all) = with_mixed_priorities(is_trusted);
+        acknowledge(&mut harness, &[&all[0], &all[1], &all[2]], |_, _| {});
+        if finishes {
+            acknowledge(&mut harness, &[&all[3]], |_, _| {});
+        }
+        harness.unsubscribe(D, 1);
+        let (kind, name) = (DestinationKind::Queue, "q".to_owned());
+        let mut stalls = harness.broker.stalls(&Destination { kind, name }).unwrap();
+        stalls.retain(|it| matches!(it, Stall::AvoidableRepeats { .. }));
+        assert_eq!(
+            stalls,
+            vec![Stall::AvoidableRepeats { messages: 1 }; expected]
+        );
     }
 }
 

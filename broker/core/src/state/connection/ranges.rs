@@ -125,6 +125,8 @@ struct Doubt {
     due_ms: Option<u64>,
     /// A count may include a message that is not outstanding.
     may_overcount: bool,
+    /// Only the possibility that the client sorts keeps the counted deliveries from being removed.
+    is_avoidable: bool,
 }
 
 /// What the broker assumes about the order in which the client gives messages to its application.
@@ -174,6 +176,15 @@ impl Ranges {
     /// Whether an acknowledgement has shown that the client sorts by priority.
     pub(crate) fn sorts_by_priority(&self) -> bool {
         self.sorts_by_priority
+    }
+
+    /// The outstanding deliveries that `trust_delivery_order` would have removed.
+    pub(crate) fn avoidable_repeats(&self) -> u64 {
+        if self.doubt.is_avoidable {
+            self.doubt.counted as u64
+        } else {
+            0
+        }
     }
 
     /// Whether priorities cannot have changed the client's order.
@@ -234,6 +245,7 @@ impl Ranges {
             return finished;
         }
         doubt.passed = Some(passed);
+        doubt.is_avoidable = is_in_order && !self.sorts_by_priority && self.delayed_to.is_none();
         doubt.due_ms = if doubt.counted + doubt.uncounted >= DOUBTS_MAX {
             Some(now_ms)
         } else if is_in_order {

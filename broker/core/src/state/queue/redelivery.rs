@@ -96,6 +96,8 @@ pub(crate) struct Failed {
     pub(crate) parked: SequenceSet,
     /// How often the duplicate checks of clients have rejected each message. A new master counts from zero.
     rejections: BTreeMap<u64, u8>,
+    /// The redeliveries under this master that `trust_delivery_order` would have avoided.
+    pub(crate) avoidable_repeats: u64,
 }
 
 /// A read under way. The memory for its answer is reserved.

@@ -168,6 +168,15 @@ fn describe(status: &wire::DestinationStatus, stall: &Stall) -> wire::Problem {
             ),
             "Find out why the consumer fails. The policy's redelivery_delay sets the time between attempts.",
         ),
+        Stall::AvoidableRepeats { messages } => (
+            "avoidable_repeats",
+            "info",
+            format!(
+                "Batches of mixed priorities caused {} of messages that JMS consumers had probably acknowledged.",
+                counted(*messages, "repeat")
+            ),
+            "If no consumer sets messagePrioritySupported, set trust_delivery_order = true in the policy.",
+        ),
         Stall::CrashingMessage { id, crashes } => (
             "crashing_message",
             "warning",

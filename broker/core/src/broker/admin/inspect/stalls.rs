@@ -141,6 +141,11 @@ impl Broker {
         if let messages @ 1.. = feed.failed.waiting_count() {
             stalls.push(Stall::RedeliveryDelay { messages });
         }
+        if let messages @ 1.. = feed.failed.avoidable_repeats
+            && !feed.policy.trust_delivery_order
+        {
+            stalls.push(Stall::AvoidableRepeats { messages });
+        }
         if let messages @ 1.. = feed.backlog.withheld_count() {
             stalls.push(Stall::Prepared { messages });
         }
