@@ -353,7 +353,7 @@ impl Session {
         let written = write.len();
         match effect {
             Effect::Deliver(delivery) => self.deliver(delivery, write),
-            _ if self.reset_on(effect, now_ms, write) => {}
+            _ if self.withholds(effect, now_ms) => {}
             Effect::Receipt { receipt, .. } => self.answer(*receipt, now_ms, write),
             Effect::Bridge { event, .. } => self.bridge_event(event, write),
             Effect::Refused {

@@ -5,12 +5,10 @@
 
 mod stale;
 
-use bytes::BytesMut;
-use replicamq_core::{Delivery, Effect, jms};
+use replicamq_core::{Delivery, jms};
 
 use self::stale::Reset;
 pub(super) use self::stale::Retries;
-use super::Session;
 use super::failover::java_version;
 use crate::openwire::ids::{Parts, Producer};
 use crate::openwire::{ConnectionInfo, MessageAck, MessageId, WireFormatInfo};
@@ -125,11 +123,4 @@ impl Redelivery {
 pub(super) fn has_replaced_producer(id: &MessageId) -> bool {
     let producer = id.producer_id.as_ref();
     producer.is_some_and(|it| &*it.connection_id == PRODUCER)
-}
-
-impl Session {
-    /// Returns whether the reset of a socket with stale copies has handled the effect.
-    pub(super) fn reset_on(&mut self, effect: &Effect, now_ms: u64, _: &mut BytesMut) -> bool {
-        self.withholds(effect, now_ms)
-    }
 }

@@ -144,7 +144,7 @@ impl Session {
 
     /// Returns true if the effect must not reach the client. Commands that succeed are always answered, or they
     /// would be in doubt.
-    pub(super) fn withholds(&mut self, effect: &Effect, now_ms: u64) -> bool {
+    pub(in crate::openwire::session) fn withholds(&mut self, effect: &Effect, now_ms: u64) -> bool {
         match (self.redelivery.reset, effect) {
             (Reset::Flushing(last), Effect::Receipt { receipt, .. }) if *receipt == last => {
                 self.end(Fault::StaleCopies);
