@@ -309,7 +309,7 @@ impl Problems {
         }
         if let count @ 1.. = totals.rejecting_duplicates {
             let summary = format!(
-                "Clients reject redelivered messages of {count} queue(s) or subscription(s) as duplicates. The messages wait for another connection."
+                "Clients reject redelivered messages of {count} queue(s) or subscription(s) as duplicates. The messages wait for another connection, and by default become dead letters at the third rejection."
             );
             let remedy =
                 "Restart those consumers, or turn off checkForDuplicates in their broker URL.";
