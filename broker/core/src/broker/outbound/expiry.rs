@@ -23,7 +23,7 @@ pub(in crate::broker) struct Expiry {
     /// Where the search for what has expired in memory goes on.
     next_feed: usize,
     /// Where the sampling of consumers goes on.
-    next_consumer: usize,
+    sampling: usize,
 }
 
 impl Broker {
@@ -81,7 +81,7 @@ impl Broker {
         self.history
             .trim(&self.limits.policies, now_ms, &mut self.outbox.encoder);
         self.abort_slow(effects);
-        self.expiry.next_consumer = self.sample_consumers(self.expiry.next_consumer);
+        self.expiry.sampling = self.sample_consumers(self.expiry.sampling);
         self.spans.end_abandoned(&self.clients, now_ms);
         self.clients.end_standstill(self.now_ms);
         self.forget_unused(effects);

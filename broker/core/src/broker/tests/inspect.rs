@@ -309,7 +309,10 @@ fn an_offline_subscription_that_fills_the_store_is_named_unless_it_was_resumed()
             }
             harness.run();
             let named = harness.broker.abandoned_durables();
-            Vec::from_iter(named.iter().map(|it| (it.name.clone(), it.depth)))
+            named
+                .iter()
+                .map(|it| (it.name.clone(), it.depth))
+                .collect::<Vec<_>>()
         };
         assert_eq!(named_after(5), []);
         let expected = (!is_resumed).then(|| ("d".to_owned(), 25));

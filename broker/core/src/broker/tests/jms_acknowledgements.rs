@@ -120,7 +120,7 @@ fn roll_back(harness: &mut Harness, number: u64, batches: &[&[&Delivery]]) {
 
 fn poison(harness: &mut Harness, batch: &[&Delivery]) {
     acknowledge(harness, batch, |it, _| {
-        it.disposition = Disposition::Poisoned
+        it.disposition = Disposition::Poisoned;
     });
 }
 
@@ -282,7 +282,7 @@ fn a_refused_and_unawaited_send_fails_the_next_acknowledgement_of_its_session() 
                 ..message("/queue/results", "result")
             };
             harness.send_with(D, result, |it| {
-                it.receipt = it.receipt.filter(|_| has_receipt)
+                it.receipt = it.receipt.filter(|_| has_receipt);
             });
             harness.tick(harness.broker.now_ms + wait_ms);
             harness.run();

@@ -61,7 +61,11 @@ fn a_worker_can_empty_the_queue_that_blocks_its_sends() {
             let mut harness = connected(kind, 1 << 20);
             harness.subscribe(A, 1, "q");
             assert_eq!(flood(&mut harness, A, "q", is_persistent), 100, "{kind:?}");
-            assert_eq!(drain(&mut harness), Vec::from_iter(0..100), "{kind:?}");
+            assert_eq!(
+                drain(&mut harness),
+                (0..100).collect::<Vec<_>>(),
+                "{kind:?}"
+            );
         }
     }
 }

@@ -138,9 +138,9 @@ fn compatibility_ignores_the_headers_of_rabbitmq() {
         ),
         ("durable-subscription-name:d", "credit=1000 durable=d"),
     ] {
-        let mut talk = Talk::configured(crate::SessionConfig {
+        let mut talk = Talk::configured(SessionConfig {
             compatibility: replicamq_core::Compatibility::ActiveMq,
-            ..crate::SessionConfig::default()
+            ..SessionConfig::default()
         });
         talk.says("CONNECT\nclient-id:c\n\n\0");
         talk.hears();
