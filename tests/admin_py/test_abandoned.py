@@ -11,7 +11,7 @@ def test_queue_show_names_a_consumer_that_acknowledges_nothing(tmp_path):
     with Broker(tmp_path) as broker, closing(Client(broker.stomp, headers={"client-id": "leaked"})) as client:
         client.subscribe("/queue/jobs", "client-individual")
         client.send("/queue/jobs", "job")
-        until("the consumer is named", lambda: "has acknowledged none" in broker.command("queue", "show", "jobs").stdout)
+        until("it is named", lambda: "has acknowledged none" in broker.command("queue", "show", "jobs").stdout)
         shown = broker.command("queue", "show", "jobs").stdout
     assert "leaked" in shown
     assert "abort_slow_consumer_after" in shown
