@@ -150,7 +150,9 @@ fn compatibility_ignores_the_headers_of_rabbitmq() {
         ));
         assert_eq!(
             talk.hears(),
-            [format!("subscribe 1 /topic/a Auto {expected}")]
+            [format!(
+                "subscribe 1 /topic/a Auto {expected} keeps-aborted owed=1"
+            )]
         );
     }
 }
