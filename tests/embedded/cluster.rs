@@ -1,11 +1,14 @@
 //! Three embedded nodes in one process, with a real ZooKeeper.
 
+use std::time::Duration;
+
 use futures::future::{select_all, try_join_all};
 use replicamq::{Broker, Error, Message};
 use replicamq_harness::zookeeper::ZooKeeper;
 use replicamq_proto::admin::v1::DestinationsRequest;
 use replicamq_proto::admin::v1::admin_client::AdminClient;
 use tempfile::TempDir;
+use tokio::time::timeout;
 
 use crate::{ANY_PORT, depth, eventually, soon, take};
 
@@ -27,6 +30,9 @@ async fn embedded_nodes_replicate_forward_requests_and_fail_over() {
             .directory(folder.path().join(name))
             .cluster(&format!("127.0.0.1:{}", zookeeper.port()), name)
             .set("bind", ANY_PORT)
+            // A pause of a busy machine must not depose the master.
+            .set("lease", "1900ms")
+            .set("suspicion", "3s")
             .admin(ANY_PORT);
         nodes.push(soon(builder.start()).await.unwrap());
     }
@@ -64,7 +70,21 @@ async fn embedded_nodes_replicate_forward_requests_and_fail_over() {
         request.after = page.pop();
     }
 
-    eventually(async || replica.admin().transfer_master(None).await.ok()).await;
+    // The old master serves again if its successor is not elected in time.
+    eventually(async || {
+        let admin = replica.admin();
+        let status = admin.status().await.ok()?;
+        if status.master? != name {
+            return Some(());
+        }
+        drop(admin.transfer_master(None).await);
+        let elected = select_all(nodes.iter().map(|node| Box::pin(node.wait_until_master())));
+        timeout(Duration::from_secs(5), elected)
+            .await
+            .ok()
+            .map(drop)
+    })
+    .await;
     let successor = take_master(&mut nodes).await;
     assert_eq!(
         soon(connection.send("q", "too late")).await,
