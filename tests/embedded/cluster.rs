@@ -20,6 +20,24 @@ async fn take_master(nodes: &mut Vec<Broker>) -> Broker {
     nodes.remove(index)
 }
 
+/// Makes one of `nodes` the master. The old one serves again if its successor is not elected in time.
+async fn hand_over(old: &str, nodes: &[Broker]) {
+    eventually(async || {
+        let admin = nodes[0].admin();
+        let status = admin.status().await.ok()?;
+        if status.master? != old {
+            return Some(());
+        }
+        drop(admin.transfer_master(None).await);
+        let elected = select_all(nodes.iter().map(|node| Box::pin(node.wait_until_master())));
+        timeout(Duration::from_secs(5), elected)
+            .await
+            .ok()
+            .map(drop)
+    })
+    .await;
+}
+
 #[tokio::test]
 async fn embedded_nodes_replicate_forward_requests_and_fail_over() {
     let zookeeper = ZooKeeper::start().unwrap();
@@ -70,21 +88,7 @@ async fn embedded_nodes_replicate_forward_requests_and_fail_over() {
         request.after = page.pop();
     }
 
-    // The old master serves again if its successor is not elected in time.
-    eventually(async || {
-        let admin = replica.admin();
-        let status = admin.status().await.ok()?;
-        if status.master? != name {
-            return Some(());
-        }
-        drop(admin.transfer_master(None).await);
-        let elected = select_all(nodes.iter().map(|node| Box::pin(node.wait_until_master())));
-        timeout(Duration::from_secs(5), elected)
-            .await
-            .ok()
-            .map(drop)
-    })
-    .await;
+    hand_over(&name, &nodes).await;
     let successor = take_master(&mut nodes).await;
     assert_eq!(
         soon(connection.send("q", "too late")).await,
