@@ -276,7 +276,9 @@ impl Notes {
         promised: Option<Epoch>,
     ) -> Result<(Examined, Option<Damage>), OpenError> {
         let found = self.examine(options, floor.clone(), promised)?;
-        if found.1.is_some() && promised.is_some() && self.drop_damaged_prefix(options, &floor)? {
+        if found.1.is_some() && promised.is_some() {
+            // A repair that runs out of space may have removed segments, too.
+            self.drop_damaged_prefix(options, &floor)?;
             return self.examine(options, floor, promised);
         }
         Ok(found)
