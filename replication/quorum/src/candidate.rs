@@ -351,12 +351,13 @@ impl Quorum {
         let State::Electing(electing) = &self.state else {
             return false;
         };
+        let has_yielded = self.lacks_store() && self.now_ms < self.speed.abstains_until_ms;
         let may_lead = |answer: &AskAnswer| {
             // It has yet to notice that this node is no longer its master.
             let of_us = answer.master.as_ref();
             let follows_us = of_us.is_some_and(|(master, _)| *master == self.config.node);
             let is_willing = answer.unwilling.is_none() || follows_us;
-            answer.durable >= self.log.last && is_willing && answer.can_serve()
+            answer.durable >= self.log.last && is_willing && (answer.can_serve() || has_yielded)
         };
         let mut answers = electing.answers.values().map(|(_, answer)| answer);
         if self.lacks_store() {

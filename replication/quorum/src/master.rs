@@ -543,6 +543,9 @@ impl Quorum {
             self.give_up(reason, effects);
             return;
         }
+        if self.yield_to_longer_log(effects) {
+            return;
+        }
         self.send_deferred(self.now_ms, effects);
         self.tick_transfer(effects);
         self.settle();

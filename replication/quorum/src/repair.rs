@@ -181,6 +181,18 @@ impl Quorum {
         following < master.replicas.len() && following + 1 < majority(self.config.replicas)
     }
 
+    /// Whether this master has no store, and its log begins too late for every replica that has one. The log of
+    /// another node without a store may reach further back, and that node has all of this one's entries.
+    pub(crate) fn has_too_short_log(&self, master: &Master) -> bool {
+        if !self.lacks_store() {
+            return false;
+        }
+        let replicas = || master.replicas.values();
+        let mut with_store = replicas().filter(|it| !it.lacks_store()).peekable();
+        let may_help = |it: &Progress| it.lacks_store() && it.durable == self.log.last;
+        with_store.peek().is_some() && with_store.all(|it| it.snapshot) && replicas().any(may_help)
+    }
+
     /// The reason for a master without a store to step down: a node that can serve has its whole log.
     ///
     /// A corrupt master does the same before its first commit, and while its quorum depends on a snapshot. It cannot

@@ -251,9 +251,7 @@ impl Quorum {
                 "a round trip to a quorum takes {link_ms} ms from this node, and {to} is much faster"
             )
         };
-        self.speed.next_handover_ms =
-            self.now_ms + (BACKOFF_MS << self.speed.handovers.min(BACKOFF_DOUBLINGS_MAX));
-        self.speed.handovers += 1;
+        self.back_off();
         self.speed.windows.slowest = 0;
         if is_ready {
             effects.push(Effect::Note(reason));
@@ -264,6 +262,27 @@ impl Quorum {
         self.give_up(format!("{reason}: stepping down"), effects);
         self.report(effects);
         None
+    }
+
+    fn back_off(&mut self) {
+        self.speed.next_handover_ms =
+            self.now_ms + (BACKOFF_MS << self.speed.handovers.min(BACKOFF_DOUBLINGS_MAX));
+        self.speed.handovers += 1;
+    }
+
+    /// Lets another node try to lead. The back-off limits the elections if none can do better.
+    pub(crate) fn yield_to_longer_log(&mut self, effects: &mut Vec<Effect>) -> bool {
+        let is_stuck =
+            matches!(&self.state, State::Master(master) if self.has_too_short_log(master));
+        if !is_stuck || self.now_ms < self.speed.next_handover_ms {
+            return false;
+        }
+        self.back_off();
+        self.set_own_cause(CauseKind::Stalled);
+        self.abstain();
+        let reason = "this node's store is damaged, and its log begins too late for the intact stores: stepping down";
+        self.give_up(reason.to_owned(), effects);
+        true
     }
 
     fn abstain(&mut self) {
