@@ -18,6 +18,12 @@ const FAILURES_MAX: u64 = 20;
 const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 
 #[test]
+fn a_start_survives_a_repair_that_runs_out_of_space() {
+    let violation = endure(2_546_557_956, false).violation;
+    assert!(violation.is_none(), "{violation:?}");
+}
+
+#[test]
 fn a_seed_gives_one_history() {
     for seed in 0..200 {
         let (first, second) = (endure(seed, true), endure(seed, false));

@@ -96,8 +96,8 @@ fn it_stands_only_if_no_node_with_a_store_has_its_log() {
     }
 }
 
-#[test]
-fn as_master_it_never_serves_and_leaves_once_a_node_with_a_store_has_its_log() {
+/// A master without a store, whose log begins at entry 4 and ends at 11.
+fn leading() -> Quorum {
     let mut node = standing(log_only());
     step(&mut node, claimed(2, true), 20);
     step(&mut node, promise_stored(2), 30);
@@ -105,6 +105,28 @@ fn as_master_it_never_serves_and_leaves_once_a_node_with_a_store_has_its_log() {
     step(&mut node, received("a", vote), 40);
     let (appended, durable) = (Position::new(2, 11), Position::new(2, 11));
     step(&mut node, Event::Logged { appended, durable }, 50);
+    node
+}
+
+#[test]
+fn as_master_it_yields_if_its_log_begins_too_late_for_the_only_store() {
+    for (end_of_c, yields) in [(2, true), (3, false)] {
+        let mut node = leading();
+        for (replica, end) in [("a", 10), ("c", end_of_c)] {
+            let greeting = hello(Position::new(1, end), false);
+            step(&mut node, received(replica, greeting), 60);
+        }
+        step(&mut node, Event::Tick, 65);
+        assert_ne!(*node.role(), Role::Electing, "nobody can do better yet");
+        step(&mut node, copy("a", false), 70);
+        step(&mut node, Event::Tick, 80);
+        assert_eq!(*node.role() == Role::Electing, yields, "{end_of_c}");
+    }
+}
+
+#[test]
+fn as_master_it_never_serves_and_leaves_once_a_node_with_a_store_has_its_log() {
+    let mut node = leading();
     for replica in ["a", "c"] {
         let greeting = hello(Position::new(1, 10), false);
         step(&mut node, received(replica, greeting), 60);
