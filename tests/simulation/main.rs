@@ -329,6 +329,17 @@ fn every_seed_repairs_the_cluster_from_one_intact_store() {
 }
 
 #[test]
+fn rare_repairs_finish() {
+    for (seed, case) in [
+        (2_546_558_006, "the master's log is too short"),
+        (2_546_558_989, "a sync fails while the damage is recorded"),
+    ] {
+        let violation = (REPAIR.simulate)(seed, false).violation;
+        assert!(violation.is_none(), "{case}: {violation:?}");
+    }
+}
+
+#[test]
 fn every_seed_of_a_network_consumes_each_message_once() {
     let Some(batch) = run_batch(NETWORK, NETWORK_SEEDS) else {
         return;

@@ -55,7 +55,9 @@ impl Notes {
 
     /// Records damage that is confined to the store. A node that was not in sync has no vote to keep.
     pub fn record_store_damage(&self) {
-        if self.mark_log_only().is_err() || !self.is_log_only() {
+        // One failed sync must not cost the vote. Each attempt writes a new file, so a second one can be trusted.
+        let marked = self.mark_log_only().or_else(|_| self.mark_log_only());
+        if marked.is_err() || !self.is_log_only() {
             self.record_damage();
         }
     }
