@@ -333,6 +333,7 @@ fn rare_repairs_finish() {
     for (seed, case) in [
         (2_546_558_006, "the master's log is too short"),
         (2_546_558_989, "a sync fails while the damage is recorded"),
+        (7_111_982, "the log is trimmed as the snapshot arrives"),
     ] {
         let violation = (REPAIR.simulate)(seed, false).violation;
         assert!(violation.is_none(), "{case}: {violation:?}");

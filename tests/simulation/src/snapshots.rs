@@ -120,6 +120,11 @@ impl World {
             self.request_snapshot(node, master, RETRY_US);
             return;
         }
+        if refill == Refill::Store && self.is_trimmed_unheard(node, checkpoint) {
+            // `replace_store` looks at the closed log again, records the damage, and discards the snapshot.
+            self.meets_store_damage(node, "its log was trimmed beyond the snapshot");
+            return;
+        }
         self.check_replacement(node, checkpoint, refill);
         self.figures.installs += 1;
         self.silent = false;
@@ -142,6 +147,15 @@ impl World {
         self.spring(node, from);
         let at = self.random.between((1_000, 200_000));
         self.after(at, Happening::Start { node });
+    }
+
+    /// Whether the log no longer continues the snapshot, and the event that says so still waits for the node's turn.
+    fn is_trimmed_unheard(&mut self, node: usize, checkpoint: &Checkpoint) -> bool {
+        let mut waiting = self.nodes[node].process_mut().turn.iter().flatten();
+        waiting.any(|event| {
+            matches!(event, replicamq_node::Event::Quorum(Event::LogTrimmed { first })
+                if *first > checkpoint.last.sequence.next())
+        })
     }
 
     /// No snapshot may take away an intact store's data, or entries that a repairing node has acknowledged.
