@@ -10,10 +10,10 @@ class Stream(Protocol):
 
 
 class Stomp:
-    def __init__(self, connection: Stream, headers: str = "") -> None:
+    def __init__(self, connection: Stream, headers: str = "", host: str = "budget") -> None:
         self.connection = connection
         self.pending = b""
-        connection.sendall(f"CONNECT\naccept-version:1.2\nhost:budget\n{headers}\n\0".encode())
+        connection.sendall(f"CONNECT\naccept-version:1.2\nhost:{host}\n{headers}\n\0".encode())
         self.expect("CONNECTED")
 
     def read_until(self, end: bytes) -> bytes:

@@ -4,6 +4,7 @@ import os
 import re
 import shutil
 import signal
+import socket
 import subprocess
 import tomllib
 from collections.abc import Collection
@@ -12,12 +13,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from benchmarks import standalone
+from benchmarks.blocking_stomp import Stomp
 from benchmarks.comparison import peers
 from benchmarks.comparison.counters import family
 from benchmarks.comparison.generators import compile_program
 from benchmarks.comparison.plan import BACKLOG, Load
 from benchmarks.jetstream import JetStream
-from benchmarks.rabbitmq import RabbitMQ
+from benchmarks.rabbitmq import START_SECONDS, VIRTUAL_HOST, RabbitMQ
 from cluster_handle import LocalCluster, NotReached, free_ports, wait_for_port
 from support.activemq.broker import PLAIN, ActiveMQ
 
@@ -151,6 +153,9 @@ class Contenders:
             "ssl_options.verify = verify_none",
         )
         ports = {("lean", False): rabbitmq.ports[0][2], ("lean", True): tls_port}
+        # A subscription can fail while another connection is still creating its quorum queue.
+        with socket.create_connection(("127.0.0.1", ports["lean", False]), START_SECONDS) as connection:
+            Stomp(connection, host=VIRTUAL_HOST).request(f"SUBSCRIBE\nid:1\ndestination:/queue/{Load().queue}\n")
         pids = family([process.pid for process in rabbitmq.processes])
         return Contender(ports, pids, version=rabbitmq.control("version").strip())
 
