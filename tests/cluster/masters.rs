@@ -197,11 +197,7 @@ fn any_two_of_five_nodes_may_die_at_once_and_no_third() {
     wait::until("the master says that two are no quorum", || {
         (told(&cluster) > before).then_some(())
     });
-    let before = load.acknowledged();
-    let more = wait::within(Duration::from_secs(3), || {
-        (load.acknowledged() > before).then_some(())
-    });
-    assert_eq!(more, None, "acknowledged by two of five");
+    load.stays_blocked(Duration::from_secs(3));
     cluster.start_all();
     load.goes_on(100);
     load.nothing_is_lost();

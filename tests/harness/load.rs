@@ -68,6 +68,17 @@ impl Load {
         );
     }
 
+    /// Fails if a send made from now on is confirmed within `time`. The receipts of earlier
+    /// sends may still be on their way.
+    #[track_caller]
+    pub fn stays_blocked(&self, time: Duration) {
+        let sent_at_most = self.acknowledged() + IN_FLIGHT_MAX as u64;
+        let confirmed = wait::within(time, || {
+            Some(self.acknowledged()).filter(|count| *count > sent_at_most)
+        });
+        assert_eq!(confirmed, None, "at most {sent_at_most} were sent before");
+    }
+
     /// Stops sending, waits for the last receipt, and takes stock: the queue holds every
     /// message once and in order.
     #[track_caller]
