@@ -15,8 +15,6 @@ const BALLAST_BYTES: usize = 1 << 20;
 
 const SMALL_FILES: &str = "log_segment_bytes = \"1MiB\"";
 
-const DROPPED: &str = "the log was dropped up to there";
-
 /// Reads everything at once after a start.
 const FAST_SCRUB: [&str; 2] = ["--scrub-rate", "1GiB"];
 
@@ -40,17 +38,8 @@ fn a_replica_finds_its_damage_names_it_and_is_repaired_while_the_cluster_serves(
         cluster.nodes[hurts].terminate();
         let hurt = hurt(&cluster.nodes[hurts].directory);
         cluster.nodes[hurts].start(&FAST_SCRUB);
-        let named = cluster.nodes[hurts].says(hurt.path.to_str().unwrap());
-        assert!(hurt.is_told_by(&named), "{what}: {hurt:?}: {named}");
         load.goes_on(50);
-        // Whether an entry was flushed before the stop decides between the two repairs.
-        let has_snapshot = wait::until("the replica is repaired", || {
-            let log = cluster.nodes[hurts].log();
-            let (_, log) = log.rsplit_once(&named)?;
-            let is_dropped = [log, &named].iter().any(|it| it.contains(DROPPED));
-            let has_snapshot = log.contains("snapshot installed");
-            (has_snapshot || (is_dropped && what.contains("log"))).then_some(has_snapshot)
-        });
+        let has_snapshot = hurt.await_repair(&cluster.nodes[hurts]);
         if has_snapshot && !what.ends_with("table") {
             cluster.nodes[hurts].says("resynchronized up to");
         }

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use replicamq_harness::cluster::Cluster;
-use replicamq_harness::damage::{HURTS, largest, rot, rot_middle};
+use replicamq_harness::damage::{DROPPED, HURTS, largest, rot, rot_middle};
 use replicamq_harness::load::{self, Load};
 use replicamq_harness::stomp::{Client, Frame};
 
@@ -121,7 +121,6 @@ fn a_master_that_reads_a_bad_block_leaves_its_role_to_the_only_other_node() {
 
 #[test]
 fn a_bad_applied_entry_costs_neither_the_vote_nor_a_snapshot() {
-    const DROPPED: &str = "the log was dropped up to there";
     let mut cluster = Cluster::start_with("log_segment_bytes = \"1MiB\"\nscrub_rate = \"0\"");
     let mut sent = Vec::new();
     send(&cluster, 20, &mut sent);

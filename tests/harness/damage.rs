@@ -5,6 +5,12 @@ use std::ops::RangeInclusive;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 
+use crate::process::Node;
+use crate::wait;
+
+/// What a node logs when it discards a damaged part of its log whose entries are in its store.
+pub const DROPPED: &str = "the log was dropped up to there";
+
 /// The files of a node whose name ends so, the oldest first.
 fn files(directory: &Path, end: &str) -> Vec<PathBuf> {
     let mut found = Vec::new();
@@ -87,6 +93,22 @@ impl Hurt {
         });
         let number = number.and_then(|number| number.parse().ok());
         number.is_some_and(|number| within.contains(&number))
+    }
+
+    /// Waits until `node` has reported and repaired this damage, and returns whether it needed a snapshot.
+    ///
+    /// A damaged segment needs none if its entries were flushed to the store, which depends on timing.
+    pub fn await_repair(&self, node: &Node) -> bool {
+        let report = node.says(self.path.to_str().expect("the path is UTF-8"));
+        assert!(self.is_told_by(&report), "{self:?}: {report}");
+        let is_segment = self.path.extension().is_some_and(|it| it == "segment");
+        wait::until(&format!("{} repairs {self:?}", node.name), || {
+            let log = node.log();
+            let since_report = &log[log.rfind(&report)?..];
+            let has_snapshot = since_report.contains("snapshot installed");
+            let is_dropped = is_segment && since_report.contains(DROPPED);
+            (has_snapshot || is_dropped).then_some(has_snapshot)
+        })
     }
 }
 

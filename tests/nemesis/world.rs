@@ -422,9 +422,7 @@ impl World {
         let hurt = self.damaged.take().expect("it was damaged before");
         let node = &mut self.cluster.nodes[index];
         node.start(&FAST_SCRUB);
-        let line = node.says(hurt.path.to_str().expect("our paths are text"));
-        assert!(hurt.is_told_by(&line), "{hurt:?}: {line}");
-        node.says("snapshot installed");
+        hurt.await_repair(node);
     }
 
     pub(crate) fn wipe(&mut self, index: usize) {
