@@ -38,6 +38,7 @@ fn a_replica_finds_its_damage_names_it_and_is_repaired_while_the_cluster_serves(
         cluster.nodes[hurts].terminate();
         let hurt = hurt(&cluster.nodes[hurts].directory);
         cluster.nodes[hurts].start(&FAST_SCRUB);
+        hurt.await_report(&cluster.nodes[hurts]);
         load.goes_on(50);
         let has_snapshot = hurt.await_repair(&cluster.nodes[hurts]);
         if has_snapshot && !what.ends_with("table") {
@@ -108,8 +109,7 @@ fn when_every_log_is_damaged_each_node_says_where_and_the_accepted_rest_is_serve
         assert!(done && said.contains("Nothing was accepted"), "{said}");
         assert!(said.lines().any(|line| hurt.is_told_by(line)), "{said}");
         node.start(&[]);
-        let named = node.says(hurt.path.to_str().unwrap());
-        assert!(hurt.is_told_by(&named), "{hurt:?}: {named}");
+        hurt.await_report(node);
     }
     let led = wait::within(Duration::from_secs(4), || {
         cluster.addresses().into_iter().find(|one| accepts(*one))

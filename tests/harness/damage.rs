@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use crate::process::Node;
 use crate::wait;
 
-/// What a node logs when it discards a damaged part of its log whose entries are in its store.
+/// The log message for the removal of corrupt log entries that are already applied to the store.
 pub const DROPPED: &str = "the log was dropped up to there";
 
 /// The files of a node whose name ends so, the oldest first.
@@ -95,12 +95,18 @@ impl Hurt {
         number.is_some_and(|number| within.contains(&number))
     }
 
+    /// Waits until `node` logs this damage with its file and position, and returns that line.
+    pub fn await_report(&self, node: &Node) -> String {
+        let report = node.says(self.path.to_str().expect("the path is UTF-8"));
+        assert!(self.is_told_by(&report), "{self:?}: {report}");
+        report
+    }
+
     /// Waits until `node` has reported and repaired this damage, and returns whether it needed a snapshot.
     ///
     /// A damaged segment needs none if its entries were flushed to the store, which depends on timing.
     pub fn await_repair(&self, node: &Node) -> bool {
-        let report = node.says(self.path.to_str().expect("the path is UTF-8"));
-        assert!(self.is_told_by(&report), "{self:?}: {report}");
+        let report = self.await_report(node);
         let is_segment = self.path.extension().is_some_and(|it| it == "segment");
         wait::until(&format!("{} repairs {self:?}", node.name), || {
             let log = node.log();
