@@ -2,7 +2,6 @@
 
 use crate::admin::v1::{ChangeHistoryResponse, DiscardCount};
 
-#[doc(hidden)]
 impl ChangeHistoryResponse {
     /// Counts changed entries of one outcome.
     pub fn record(&mut self, outcome: &str, count: u64) {

@@ -7,7 +7,6 @@ mod base64_text;
 mod destination_status;
 #[cfg(feature = "grpc")]
 mod history_change;
-#[doc(hidden)]
 pub mod reported;
 #[cfg(feature = "grpc")]
 mod site_status;
@@ -29,7 +28,6 @@ pub mod archive {
 }
 
 /// The statistics behind the management beans.
-#[doc(hidden)]
 pub mod management {
     pub mod v1 {
         include!(concat!(env!("OUT_DIR"), "/replicamq.management.v1.rs"));
@@ -37,7 +35,6 @@ pub mod management {
 }
 
 /// The records of a primary or standby site, and the messages between the two.
-#[doc(hidden)]
 pub mod site {
     pub mod v1 {
         include!(concat!(env!("OUT_DIR"), "/replicamq.site.v1.rs"));
@@ -54,7 +51,6 @@ pub mod replication {
 
 /// The transport between two sites.
 #[cfg(feature = "grpc")]
-#[doc(hidden)]
 pub mod site_link {
     pub mod v1 {
         include!(concat!(env!("OUT_DIR"), "/replicamq.site_link.v1.rs"));

@@ -3,7 +3,6 @@
 use crate::admin::v1::{SiteStatus, StatusResponse};
 use crate::reported::{ReportedSiteRole, SiteState};
 
-#[doc(hidden)]
 impl SiteStatus {
     pub fn role(&self) -> ReportedSiteRole<'_> {
         ReportedSiteRole::parse(&self.role)
@@ -34,7 +33,6 @@ impl SiteStatus {
     }
 }
 
-#[doc(hidden)]
 impl StatusResponse {
     pub fn is_passive_site(&self) -> bool {
         self.site.as_ref().is_some_and(SiteStatus::is_passive)

@@ -33,7 +33,6 @@ pub struct Roles {
 
 impl Roles {
     /// The groups that have any role.
-    #[doc(hidden)]
     pub fn groups(&self) -> impl Iterator<Item = &String> {
         self.admin.iter().chain(&self.operator).chain(&self.monitor)
     }

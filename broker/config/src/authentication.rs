@@ -27,10 +27,8 @@ pub struct Authentication {
     /// The `[[user]]` tables, with distinct names.
     pub users: Vec<ListedUser>,
     /// From the definitions: the groups of users without a password, by user name.
-    #[doc(hidden)]
     pub memberships: BTreeMap<String, BTreeSet<String>>,
     /// From the definitions: unless it is empty, it acts like `certificate_groups`.
-    #[doc(hidden)]
     pub certificate_memberships: BTreeMap<String, BTreeSet<String>>,
     /// `NAME:HASH:GROUPS` lines.
     pub users_file: Option<PathBuf>,
@@ -49,11 +47,9 @@ pub struct Authentication {
     pub certificate_fallback: bool,
     pub ldap: Option<Ldap>,
     /// The `[[issuer]]` tables, with distinct names and URLs.
-    #[doc(hidden)]
     pub issuers: Vec<Issuer>,
     /// Admits clients that send neither a name nor a password.
     pub anonymous: bool,
-    #[doc(hidden)]
     pub anonymous_fallback: AnonymousFallback,
     pub anonymous_user: String,
     pub anonymous_group: String,
@@ -61,12 +57,10 @@ pub struct Authentication {
     /// Failed logins per minute for one user from one address; 0 means no limit.
     pub failures_max: u32,
     /// Users of any source who must not log in.
-    #[doc(hidden)]
     pub disabled_users: BTreeSet<String>,
 }
 
 /// When anonymous access also admits a client whose credentials identify no user.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum AnonymousFallback {
     #[default]
@@ -110,10 +104,8 @@ pub struct ConsoleUsers {
     pub users_properties: Option<PathBuf>,
     pub groups_properties: Option<PathBuf>,
     /// The `[[console_user]]` tables of the definitions. A hash may have Jetty's `MD5:` form.
-    #[doc(hidden)]
     pub users: Vec<ListedUser>,
     /// Messaging users get roles too.
-    #[doc(hidden)]
     pub shares_roles: bool,
 }
 
@@ -142,7 +134,6 @@ pub struct Ldap {
     /// `None`: the system's certificate authorities.
     pub ca: Option<PathBuf>,
     /// Set if `ca` is a Java trust store.
-    #[doc(hidden)]
     pub ca_store: Option<StoreAccess>,
     /// The DN and password for searches; `None` searches anonymously.
     pub bind: Option<(String, Secret)>,
@@ -154,7 +145,6 @@ pub struct Ldap {
     /// An attribute of the user's entry that lists groups.
     pub user_group_attribute: Option<String>,
     /// A DN in that attribute stands for its first value. Otherwise it gives no group.
-    #[doc(hidden)]
     pub dn_groups: bool,
     /// `None`: groups are not searched.
     pub group_base: Option<String>,

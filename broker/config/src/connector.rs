@@ -80,7 +80,6 @@ pub struct ClientConnector {
     pub endpoint: Endpoint,
     pub options: ConnectorOptions,
     /// Whether the scheme was `xmpp` or `xmpps`. The resolver checks it against the key, and clears it.
-    #[doc(hidden)]
     pub has_xmpp_scheme: bool,
 }
 
@@ -97,12 +96,10 @@ pub struct ConnectorOptions {
     pub discovery: Option<DiscoveryUri>,
     /// TLS clients must present a certificate here, even if `tls_client_auth` is `want`.
     pub needs_certificate: bool,
-    #[doc(hidden)]
     pub protocols: ProtocolOptions,
 }
 
 /// The options of a connector that apply to its AMQP, MQTT, TLS and proxied clients.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ProtocolOptions {
     pub amqp_frame_bytes_max: Option<u32>,

@@ -86,7 +86,6 @@ impl Transport {
     }
 
     /// Whether a gateway has to translate this transport into a byte stream.
-    #[doc(hidden)]
     pub fn is_tunnel(self) -> bool {
         matches!(self, Self::Http | Self::Https | Self::Udp)
     }

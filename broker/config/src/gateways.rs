@@ -11,7 +11,6 @@ use super::endpoint::List;
 use super::value::reads_like_a_flag;
 
 /// An entry of `ws_notification_push_allow`: an origin, and the path under which notifications may be posted.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PushTarget(Url);
 

@@ -163,7 +163,6 @@ impl Issuer {
     pub const COUNT_MAX: usize = 64;
 
     /// Identifies the table in logins and between nodes: its URL, and its name if the URL is ambiguous.
-    #[doc(hidden)]
     #[must_use]
     pub fn id(&self) -> String {
         if self.shares_url {
@@ -174,7 +173,6 @@ impl Issuer {
     }
 
     /// An id with a name stays valid after the other tables with its URL were removed.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_id(&self, id: &str) -> bool {
         id == self.url && !self.shares_url || id.rsplit_once('#') == Some((&self.url, &self.name))

@@ -12,10 +12,8 @@ pub struct KeyStores {
     /// Set if the trusted certificates are in a trust store.
     pub trust: Option<StoreAccess>,
     /// The file with the revocation lists for client certificates.
-    #[doc(hidden)]
     pub revocations: Option<PathBuf>,
     /// The PEM certificate and key for clients that ask for one of that certificate's names.
-    #[doc(hidden)]
     pub sni_identity: Option<(PathBuf, PathBuf)>,
 }
 

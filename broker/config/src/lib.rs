@@ -2,7 +2,6 @@
 //!
 //! Everything is checked here, once, and refused with its place and the cure; what
 //! comes out is typed and complete. Nothing behind this module reads a variable.
-#![doc(hidden)]
 
 mod activemq;
 mod address;
@@ -69,16 +68,11 @@ use replicamq_core::quota::Quotas;
 use replicamq_core::{Compatibility, Permissions, Policies};
 
 pub use activemq::{Conversion, XmlOptions, configuration_path, convert};
-pub use address::{Address, AdminUrl, ZkAddress};
-pub use address::{HostName, NodeName, ZkPath};
+pub use address::{Address, AdminUrl, HostName, NodeName, ZkAddress, ZkPath};
 pub use admin::{AdminAccess, Roles};
 pub use authentication::{AnonymousFallback, Authentication, CertificateLogin, ConsoleUsers, Ldap};
 pub use clients::ANY_ORIGIN;
-#[doc(hidden)]
-pub use connector::ProtocolOptions;
-#[doc(hidden)]
-pub use connector::{names::NameSet, overrides::Overrides};
-#[doc(hidden)]
+pub use connector::{ProtocolOptions, names::NameSet, overrides::Overrides};
 pub use core_limits::{CoreInputs, core_limits};
 pub use definitions::{
     DEFINITION_KINDS, DEFINITIONS_BYTES_MAX, DefinedUser, DefinitionKind, Definitions, Difference,
@@ -87,17 +81,13 @@ pub use definitions::{
 pub use dn::Dn;
 pub use embedded::Embedded;
 pub use endpoint::{Endpoint, Transport};
-#[doc(hidden)]
 pub use gateways::PushTarget;
-#[doc(hidden)]
 pub use issuer::{ConsoleClient, Issuer, KeyLocation};
 pub use jasypt::Jasypt;
 pub use jetty_password::JettyPassword;
-pub use keys::KEYS;
-pub use keys::Keys;
+pub use keys::{KEYS, Keys};
 pub use keystore::{KeyStores, StoreAccess};
 pub use links::{ReplicationTls, TlsMode, ZkSecurity};
-#[doc(hidden)]
 pub use moment::parse_moment;
 pub use network::table::{
     REFERENCE_HEADINGS as NETWORK_REFERENCE_HEADINGS, reference_rows as network_reference_rows,
@@ -106,28 +96,23 @@ pub use network::{
     AllowedAddress, Announcement, DiscoveryUri, Interface, Multicast, NetworkConnector, NetworkUri,
     Peers, Reconnect, Target, announced_endpoint,
 };
-pub use policy::effective as effective_policy;
-pub use policy::reference as policy_reference;
+pub use policy::{effective as effective_policy, reference as policy_reference};
 pub use proxies::{Proxies, ProxyProtocol};
 pub use refusal::Refusal;
-#[doc(hidden)]
 pub use reported::{MemberRole, ReportedStore, ZooKeeperState};
 pub use resolve::REPLICAS_MAX;
 pub use settings::{Reloaded, Settings};
-#[doc(hidden)]
 pub use site::{SITE_PORT, Site, SiteAddress, SiteName, SiteRole};
 pub use sql::{Database, DatabaseTls, DatabaseTlsMode, Dialect, Sql, SqlUrl, TablePrefix};
 pub use store::StoreKind;
 pub use text::{
-    BOM, decode_text, has_utf16_bom, is_utf16, read_text, split_option, text_lines, trim_text,
+    BOM, TextError, decode_text, has_utf16_bom, is_utf16, read_java_text, read_latin1, read_text,
+    split_option, text_lines, trim_text, utf8_or_latin1,
 };
-pub use text::{TextError, read_java_text, read_latin1, utf8_or_latin1};
 pub use tls_version::TlsVersion;
-#[doc(hidden)]
 pub use url_password::hide_url_passwords;
 pub use user_table::{ListedPassword, ListedUser};
-pub use value::Bytes;
-pub use value::{Durability, Interval, LogFormat, Secret, Share, SyncMode, closest};
+pub use value::{Bytes, Durability, Interval, LogFormat, Secret, Share, SyncMode, closest};
 pub use variables::{MORE_VARIABLES, OTHERS as OTHER_VARIABLES};
 pub use zookeeper::ZooKeeperKeys;
 
@@ -153,7 +138,6 @@ pub struct Config {
     /// `None`: a standalone broker.
     pub cluster: Option<Cluster>,
     /// `None`: there is no second site.
-    #[doc(hidden)]
     pub site: Option<Site>,
     /// When a send is safe.
     pub sync: SyncMode,
@@ -172,16 +156,13 @@ pub struct Config {
     /// From which pages browsers may connect, beside those of the port's own host.
     pub web_origins: Vec<String>,
     /// The receivers to which WS-Notification may push.
-    #[doc(hidden)]
     pub push_targets: Vec<PushTarget>,
     /// The users file alone, as in release 0.1.0. The broker uses `authentication`.
     pub logins: Option<Logins>,
     pub authentication: Authentication,
     /// The definitions for a store that has none.
-    #[doc(hidden)]
     pub definitions_file: Option<PathBuf>,
     /// The security token is also the password of the user `admin`.
-    #[doc(hidden)]
     pub admin_token_login: bool,
     /// Where operators' tools connect.
     pub admin: Option<Listen>,
@@ -211,7 +192,6 @@ pub struct Config {
     pub log: String,
     pub log_format: LogFormat,
     /// The URL for traces, which is empty if the `OTEL_` variables give it.
-    #[doc(hidden)]
     pub otlp_endpoint: Option<String>,
     /// The keys from which the other fields were derived.
     pub settings: Settings,
@@ -283,7 +263,6 @@ pub struct ClientPort {
     /// TLS clients must present a certificate here, even if that is optional on other ports.
     pub needs_certificate: bool,
     /// The connector's options for AMQP, MQTT and TLS.
-    #[doc(hidden)]
     pub protocols: ProtocolOptions,
     /// Set if the connector accepts clients through a proxy.
     pub proxy: Option<ProxyProtocol>,
@@ -325,10 +304,8 @@ pub struct Cluster {
     /// At least 1.
     pub replicas: u32,
     /// `replicas` was derived from `members`, so the size of an existing cluster overrides it.
-    #[doc(hidden)]
     pub adopts_size: bool,
     /// Distinct node names; empty if the key is not set.
-    #[doc(hidden)]
     pub members: Vec<String>,
     pub weight: u32,
     pub replication: Listen,
@@ -363,9 +340,7 @@ pub struct Limits {
     pub duplicate_window: u32,
     pub destinations_max: usize,
     pub durables_max: usize,
-    #[doc(hidden)]
     pub connection_temporaries_max: usize,
-    #[doc(hidden)]
     pub mqtt_retained_bytes_max: usize,
     pub selector_bytes_max: usize,
     pub transaction_messages_max: u64,
@@ -444,7 +419,6 @@ impl ClientPort {
     }
 
     /// The connector's name in the console and in MBeans.
-    #[doc(hidden)]
     pub fn name(&self) -> &'static str {
         match (self.language, self.transport) {
             (Language::Xmpp, Transport::Tls) => "xmpps",
@@ -463,7 +437,6 @@ impl ClientPort {
     }
 
     /// Whether the crate `replicamq-gateways` serves this port.
-    #[doc(hidden)]
     pub fn needs_gateway(&self) -> bool {
         self.transport.is_tunnel() || self.language == Language::Xmpp
     }
@@ -479,7 +452,6 @@ impl Loaded {
     }
 
     /// Whether no flag, variable or file sets the key.
-    #[doc(hidden)]
     pub fn is_default(&self, key: &str) -> bool {
         *self.origins.of(key) == origin::Origin::Default
     }

@@ -59,7 +59,6 @@ pub fn read_java_text(path: &Path, bytes_max: u64) -> Result<String, TextError> 
 }
 
 /// Reads a file as ISO 8859-1, like Java's `Properties.load`.
-#[doc(hidden)]
 pub fn read_latin1(path: &Path, bytes_max: u64) -> Result<String, TextError> {
     Ok(read_bytes(path, bytes_max)?
         .into_iter()

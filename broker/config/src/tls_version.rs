@@ -4,7 +4,6 @@ use std::fmt;
 use std::str::FromStr;
 
 /// A supported version, written as Java names it.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TlsVersion {
     V1_2,

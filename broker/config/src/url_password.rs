@@ -3,7 +3,6 @@
 const HIDDEN: &str = "…";
 
 /// Replaces the password of each URL in `text`. The URLs need not be valid, and a password may contain `/` or `@`.
-#[doc(hidden)]
 #[must_use]
 pub fn hide_url_passwords(text: &str) -> String {
     let hide = |rest: &str| {

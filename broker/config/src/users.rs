@@ -62,7 +62,6 @@ pub fn parse_groups(text: &str) -> Result<BTreeSet<String>, String> {
 }
 
 /// Checks a password hash. During a rotation it is followed by a space and the previous hash.
-#[doc(hidden)]
 pub fn are_hashes(text: &str, is_hash: impl Fn(&str) -> bool) -> bool {
     text.splitn(2, ' ').all(is_hash)
 }

@@ -21,7 +21,6 @@ pub const OTHERS: [&str; 10] = [
 ];
 
 /// Continues `OTHERS`, whose length is part of its public type.
-#[doc(hidden)]
 pub const MORE_VARIABLES: &[&str] = &[
     "REPLICAMQ_ACCESS_TOKEN",
     "REPLICAMQ_ACCESS_TOKEN_FILE",

@@ -17,7 +17,6 @@ impl Compatibility {
     }
 
     /// Whether ActiveMQ's side of this difference applies. One key selects them all.
-    #[doc(hidden)]
     pub fn selects(self, _: Difference) -> bool {
         self.is_activemq()
     }
@@ -26,7 +25,6 @@ impl Compatibility {
 /// Everything that the `compatibility` key changes.
 ///
 /// Each description is the case of one row under "The compatibility key" in `docs/activemq-differences.md`, and a test compares the two.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Difference {

@@ -64,7 +64,6 @@ pub(crate) mod duplicate;
 pub(crate) mod durable;
 pub(crate) mod failure;
 pub(crate) mod format;
-#[doc(hidden)]
 pub(crate) mod history;
 pub(crate) mod identity;
 pub(crate) mod import;

@@ -66,7 +66,6 @@ pub struct Limits {
     /// A transaction whose sends take more memory than this stages them in the store.
     pub staging_bytes: usize,
     /// A message whose copies take more than this in one batch is copied over several.
-    #[doc(hidden)]
     pub fan_out_bytes: usize,
     /// By how much incomplete large bodies and staged sends may exceed `store_bytes_max`.
     pub overdraft_bytes_max: u64,
@@ -121,7 +120,6 @@ pub struct Limits {
     /// The same of all topics together.
     pub recovery_bytes_max: usize,
     /// Bytes of all retained messages, with their bodies.
-    #[doc(hidden)]
     pub retained_bytes_max: usize,
     /// Messages that all durable subscriptions are done with, before they are deleted together.
     pub topic_trim_messages: u64,
@@ -165,24 +163,18 @@ pub struct Limits {
     /// What is so for some destinations only.
     pub policies: Policies,
     /// The rights of users.
-    #[doc(hidden)]
     pub permissions: Permissions,
     /// The quotas of users and groups.
-    #[doc(hidden)]
     pub quotas: Quotas,
     /// Whether a message gets the name of its sender's principal as `JMSXUserID`.
-    #[doc(hidden)]
     pub populates_user_id: bool,
     /// Records spans for messages with a sampled `traceparent`.
-    #[doc(hidden)]
     pub traces: bool,
     /// Whose behaviour applies where ReplicaMQ and ActiveMQ differ.
     pub compatibility: Compatibility,
     /// Without one, the broker stores no id and does not name itself in advisories.
-    #[doc(hidden)]
     pub identity: Option<Identity>,
     /// The time zone of new cron schedules in ActiveMQ mode; `None` is UTC.
-    #[doc(hidden)]
     pub time_zone: Option<TimeZone>,
 }
 

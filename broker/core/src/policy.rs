@@ -2,7 +2,6 @@
 
 pub(crate) mod advisories;
 pub(crate) mod eviction;
-#[doc(hidden)]
 pub mod explain;
 pub(crate) mod forward;
 pub(crate) mod letters;
@@ -36,16 +35,12 @@ macro_rules! settings {
         pub struct Policy {
             $( $(#[doc = $doc])+ pub $name: $type, )+
             /// Whether a rule has set `redeliveries_max`.
-            #[doc(hidden)]
             pub has_redeliveries_max: bool,
             /// Whether a rule has set `pending_messages_max`.
-            #[doc(hidden)]
             pub has_pending_messages_max: bool,
             /// Whether a rule has set `pending_bytes_max`.
-            #[doc(hidden)]
             pub has_pending_bytes_max: bool,
             /// Whether a rule has set `dead_letter_duplicates`.
-            #[doc(hidden)]
             pub has_dead_letter_duplicates: bool,
         }
 
@@ -410,7 +405,6 @@ impl Policies {
             .any(|after_ms| after_ms > 0)
     }
 
-    #[doc(hidden)]
     pub fn has_history(&self) -> bool {
         let set = self
             .rules
@@ -420,7 +414,6 @@ impl Policies {
     }
 
     /// The patterns of the destinations that forward messages and also keep them.
-    #[doc(hidden)]
     #[must_use]
     pub fn copying_destinations(&self) -> Vec<String> {
         let forwarding = self

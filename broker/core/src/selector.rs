@@ -111,7 +111,6 @@ impl Selector {
     }
 
     /// The same in a dialect.
-    #[doc(hidden)]
     pub fn parse_in(
         text: &str,
         strings: StringNumbers,

@@ -17,7 +17,6 @@ pub(crate) mod outbox;
 pub(crate) mod queue;
 pub(crate) mod reached;
 pub(crate) mod selector_index;
-#[doc(hidden)]
 pub(crate) mod spans;
 pub(crate) mod spill;
 pub(crate) mod statistics;

@@ -37,7 +37,6 @@ pub enum Event {
         more: bool,
     },
     /// From the other site or an operator.
-    #[doc(hidden)]
     Site(SiteEvent),
 }
 
@@ -64,12 +63,10 @@ pub enum Effect {
         reason: String,
     },
     /// For the other site or an operator.
-    #[doc(hidden)]
     Site(SiteEffect),
 }
 
 /// An event of the link between the sites, or an operator's request. A node has at most one link at a time.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq)]
 pub enum SiteEvent {
     LinkUp,
@@ -82,7 +79,6 @@ pub enum SiteEvent {
     },
 }
 
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq)]
 pub enum SiteEffect {
     /// Send on the current link, in order.

@@ -7,9 +7,5 @@ mod boot;
 mod event;
 mod node;
 
-pub use event::{Effect, Event, Now};
-#[doc(hidden)]
-pub use event::{SiteEffect, SiteEvent};
-pub use node::{Config, Node};
-#[doc(hidden)]
-pub use node::{DRAIN_MS, Drained, SITE_READER};
+pub use event::{Effect, Event, Now, SiteEffect, SiteEvent};
+pub use node::{Config, DRAIN_MS, Drained, Node, SITE_READER};

@@ -208,7 +208,6 @@ impl Node {
     }
 
     /// A large commit takes a step in each turn. Commands and its batch wait until it is complete.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_committing(&self) -> bool {
         matches!(&self.service, Service::Open(open) if open.broker.is_committing())
@@ -352,7 +351,6 @@ impl Node {
     }
 
     /// See [`Quorum::limit_lease`].
-    #[doc(hidden)]
     pub fn limit_lease(&mut self, ends_ms: u64) {
         self.has_standbys = true;
         self.quorum.limit_lease(ends_ms);

@@ -54,7 +54,6 @@ pub enum Detected {
 pub const DETECT_BYTES_MAX: usize = 13;
 
 /// The first byte that a TLS client sends: the type of a handshake record.
-#[doc(hidden)]
 pub const TLS_FIRST_BYTE: u8 = 0x16;
 
 /// Openings that tell a protocol by themselves. `CONNECT` with a space behind

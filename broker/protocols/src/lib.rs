@@ -12,7 +12,6 @@ pub mod detect;
 mod duplicate_key;
 #[cfg(any(test, fuzzing))]
 pub mod fuzz;
-#[doc(hidden)]
 pub mod local;
 mod mqtt;
 pub mod openwire;

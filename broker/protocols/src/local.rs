@@ -19,7 +19,6 @@ use crate::openwire::{TEXT_BYTES_MAX, Unfit, take_schedule, text};
 use crate::plain::{self, InflateLimit, Unreadable};
 use crate::transform;
 
-#[doc(hidden)]
 pub use preview::Preview;
 pub use value::{Body, OpaqueKind, Value};
 
@@ -135,7 +134,6 @@ pub fn build(parts: Parts) -> Result<(Message, Option<Schedule>), BuildError> {
 }
 
 /// Like [`build`]. `compatibility` decides which scheduling properties are accepted.
-#[doc(hidden)]
 pub fn build_in(
     mut parts: Parts,
     compatibility: Compatibility,
@@ -232,7 +230,6 @@ pub fn read(message: &Message, chunks: Option<Bytes>) -> Result<Parts, ReadError
 }
 
 /// Like [`read`], with a configured limit.
-#[doc(hidden)]
 pub fn read_within(
     message: &Message,
     chunks: Option<Bytes>,

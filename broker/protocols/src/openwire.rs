@@ -5,7 +5,6 @@ mod structure;
 
 mod advisory;
 mod chunked;
-#[doc(hidden)]
 pub mod client;
 mod codec;
 mod destination;
@@ -37,9 +36,7 @@ pub use format::{Terms, VERSION};
 pub use frame::*;
 pub use part::{BaseCommand, Call, DestinationType, MessageType, Name, Throwable};
 pub use refusal::Refusal;
-#[doc(hidden)]
-pub use session::{BridgeState, Dial};
-pub use session::{Fault as SessionFault, Session};
+pub use session::{BridgeState, Dial, Fault as SessionFault, Session};
 pub use shortened::Missing;
 pub use store::Unfit;
 pub(crate) use store::schedule as take_schedule;

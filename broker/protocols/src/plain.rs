@@ -21,7 +21,6 @@ const LENGTH_BYTES: usize = 4;
 const AT_ONCE_BYTES_MAX: usize = 1024;
 
 /// The largest size to which a compressed body is inflated.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct InflateLimit(pub usize);
 
@@ -51,19 +50,16 @@ impl Body {
     }
 
     /// The same, with the conversion that a subscription asks for.
-    #[doc(hidden)]
     pub fn converted(message: &Message, conversion: Option<Conversion>) -> Self {
         Self::within(message, conversion, InflateLimit::DEFAULT)
     }
 
     /// The same, with a configured limit.
-    #[doc(hidden)]
     pub fn within(message: &Message, conversion: Option<Conversion>, limit: InflateLimit) -> Self {
         Self(transform::body(message, conversion, limit).map(Cow::into_owned))
     }
 
     /// The memory that it takes.
-    #[doc(hidden)]
     pub fn bytes(&self) -> usize {
         self.0.as_ref().map_or(0, Vec::len)
     }

@@ -43,27 +43,16 @@ use replicamq_proto::store::v1::Message;
 use crate::openwire;
 use opening::Opening;
 
-#[doc(hidden)]
 pub use crate::openwire::{BridgeState, Dial};
-pub use crate::plain::Body;
-#[doc(hidden)]
-pub use crate::plain::InflateLimit;
+pub use crate::plain::{Body, InflateLimit};
 pub use crate::transform::Conversion;
-#[doc(hidden)]
-pub use config::{AmqpSettings, MqttSettings};
-pub use config::{OpenWireSettings, SessionConfig};
-#[doc(hidden)]
+pub use config::{AmqpSettings, MqttSettings, OpenWireSettings, SessionConfig};
 pub use framing::Framing;
-pub use heartbeat::HeartBeat;
-#[doc(hidden)]
-pub use heartbeat::earliest;
-#[doc(hidden)]
+pub use heartbeat::{HeartBeat, earliest};
 pub use large::Gap;
 pub(crate) use login::LoginMethods;
 pub use login::{Denied, Login};
-#[doc(hidden)]
 pub use refusals::Refusals;
-#[doc(hidden)]
 pub use unconverted::Unconverted;
 
 pub(crate) use heartbeat::{GRACE_PERCENT, Pulse};
@@ -143,14 +132,12 @@ impl Session {
     }
 
     /// The dialing end of a network bridge, on a connection that has just been made.
-    #[doc(hidden)]
     pub fn dial(config: Arc<SessionConfig>, dial: Dial, now_ms: u64) -> Self {
         let session = openwire::Session::dial(config, dial, now_ms);
         Self(Speaking::Protocol(Box::new(session)))
     }
 
     /// `None` unless the other end is a broker.
-    #[doc(hidden)]
     pub fn bridge_state(&self) -> Option<&BridgeState> {
         self.speaker()?.bridge_state()
     }
@@ -168,7 +155,6 @@ impl Session {
     }
 
     /// The name of the client's protocol; empty until it is detected.
-    #[doc(hidden)]
     pub fn protocol(&self) -> &'static str {
         self.speaker().map_or("", Speaker::protocol)
     }
@@ -186,7 +172,6 @@ impl Session {
     }
 
     /// Writes the last packet to a client whose login has ended.
-    #[doc(hidden)]
     pub fn revoked(&mut self, write: &mut BytesMut) {
         if let Some(speaker) = self.speaker_mut() {
             speaker.revoked(write);
@@ -200,13 +185,11 @@ impl Session {
     }
 
     /// How [`Body::converted`] is to make the body of a [laborious](Self::laborious) effect.
-    #[doc(hidden)]
     pub fn conversion(&self, effect: &Effect) -> Option<Conversion> {
         self.speaker()?.conversion(effect)
     }
 
     /// Sets the calendar time that the next deliveries report as their time of departure.
-    #[doc(hidden)]
     pub fn set_unix_ms(&mut self, unix_ms: u64) {
         if let Some(speaker) = self.speaker_mut() {
             speaker.set_unix_ms(unix_ms);
@@ -214,7 +197,6 @@ impl Session {
     }
 
     /// Whether [`Session::effect`] needs this message with its external body moved into `body`.
-    #[doc(hidden)]
     pub fn needs_inline_body(&self, message: &Message) -> bool {
         message.external_body.is_some()
             && self
@@ -223,7 +205,6 @@ impl Session {
     }
 
     /// The bytes of encoded deliveries that the session keeps until the client opens its window.
-    #[doc(hidden)]
     pub fn withheld_bytes(&self) -> usize {
         self.speaker().map_or(0, Speaker::withheld_bytes)
     }
@@ -244,7 +225,6 @@ impl Session {
 
     /// Whether large bodies of later frames go to the core in chunks. Otherwise frames are read as a whole,
     /// and are limited to what fits into one message.
-    #[doc(hidden)]
     pub fn allow_chunks(&mut self, allowed: bool) {
         if let Some(speaker) = self.speaker_mut() {
             speaker.allow_chunks(allowed);
@@ -252,33 +232,28 @@ impl Session {
     }
 
     /// A delivery that the session held back and can write now. Handle it like an effect of the core.
-    #[doc(hidden)]
     pub fn take_deferred(&mut self) -> Option<Effect> {
         self.speaker_mut()?.take_deferred()
     }
 
     /// The deliveries that [`Session::effect`] could not convert. The caller submits their rejections at once.
     /// Without this call, they are the first commands of the next [`Session::receive`] or [`Session::written`].
-    #[doc(hidden)]
     pub fn take_unconverted(&mut self) -> Option<Vec<Unconverted>> {
         let all = self.speaker_mut()?.unconverted()?;
         (!all.is_empty()).then(|| std::mem::take(all))
     }
 
     /// Where the frame that [`Session::effect`] has just written lacks an external body.
-    #[doc(hidden)]
     pub fn take_gap(&mut self) -> Option<Gap> {
         self.speaker_mut()?.take_gap()
     }
 
     /// How to fill the gap that was just taken, if not with the bare body.
-    #[doc(hidden)]
     pub fn take_framing(&mut self) -> Option<Framing> {
         self.speaker_mut()?.take_framing()
     }
 
     /// The client's certificate can identify it. Call this before the first [`Session::receive`].
-    #[doc(hidden)]
     pub fn trust_certificate(&mut self) {
         if let Speaking::Nothing(opening) = &mut self.0 {
             opening.logins.certificate = true;
@@ -286,7 +261,6 @@ impl Session {
     }
 
     /// The broker accepts tokens. Call this before the first [`Session::receive`].
-    #[doc(hidden)]
     pub fn accept_tokens(&mut self) {
         if let Speaking::Nothing(opening) = &mut self.0 {
             opening.logins.token = true;
@@ -294,13 +268,11 @@ impl Session {
     }
 
     /// Whether the frame that carries the login may need [`Session::room`], and so takes it from the budget for logins.
-    #[doc(hidden)]
     pub fn has_large_login(&self) -> bool {
         self.speaker().is_some_and(Speaker::has_large_login)
     }
 
     /// Whether the memory of [`Session::room`] is still occupied after the commands were handed over.
-    #[doc(hidden)]
     pub fn keeps_room(&self) -> bool {
         self.speaker().is_some_and(Speaker::keeps_room)
     }
@@ -335,14 +307,12 @@ impl Session {
     }
 
     /// The longest pause in the output that the client tolerates, if heartbeats were negotiated.
-    #[doc(hidden)]
     pub fn keep_alive_interval_ms(&self) -> Option<u64> {
         self.speaker()?.keep_alive_interval_ms()
     }
 
     /// Encodes one heartbeat. It depends on no other frame, so once the handshake has been sent it may
     /// go between any two frames, also ahead of frames that were encoded earlier.
-    #[doc(hidden)]
     pub fn keep_alive(&mut self, write: &mut BytesMut) {
         if let Some(speaker) = self.speaker_mut() {
             speaker.keep_alive(write);
@@ -385,7 +355,6 @@ impl Session {
     }
 
     /// The requests refused since the last call, except denials, which the audit log has.
-    #[doc(hidden)]
     pub fn take_refusals(&mut self) -> Refusals {
         self.speaker_mut()
             .map(Speaker::take_refusals)
@@ -415,7 +384,6 @@ impl Session {
     }
 
     /// While throttled, the session takes no frames and tolerates the client's silence. Call [`Session::receive`] next.
-    #[doc(hidden)]
     pub fn set_throttled(&mut self, is_throttled: bool) {
         if let Some(speaker) = self.speaker_mut() {
             speaker.set_throttled(is_throttled);

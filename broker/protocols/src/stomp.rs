@@ -11,7 +11,6 @@ mod violation;
 mod write;
 
 pub use crate::session::HeartBeat;
-#[doc(hidden)]
 pub use crate::transform::{BODY_TYPE_HEADER, DESCRIBE_HEADER};
 pub use codec::Decoder;
 pub(crate) use codec::blank_bytes;

@@ -9,7 +9,6 @@ use bytes::{BufMut, BytesMut};
 use crate::detect::Protocol;
 use crate::stomp;
 
-#[doc(hidden)]
 pub use rejection::{Cause, Rejection};
 
 /// CONNACK, as MQTT 3 says it: the protocol's version is not spoken here.

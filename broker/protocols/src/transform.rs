@@ -95,7 +95,6 @@ pub(crate) enum Wanted {
 
 /// How the body of one delivery is converted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Conversion(Style);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

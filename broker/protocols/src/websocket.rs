@@ -14,9 +14,7 @@ use bytes::BytesMut;
 use tungstenite::protocol::frame::FrameHeader;
 use tungstenite::protocol::frame::coding::{CloseCode, Control, Data, OpCode};
 
-#[doc(hidden)]
-pub use handshake::accept;
-pub use handshake::{Origins, Refusal, greet};
+pub use handshake::{Origins, Refusal, accept, greet};
 use text::Text;
 pub use violation::Violation;
 
@@ -74,7 +72,6 @@ pub struct WebSocket {
 
 impl WebSocket {
     /// Makes text messages a violation, including a first message that has already arrived.
-    #[doc(hidden)]
     pub fn require_binary(&mut self) {
         self.requires_binary = true;
         if self.speaks.replace(Kind::Binary) == Some(Kind::Text) {
@@ -253,7 +250,6 @@ impl WebSocket {
 
     /// The same for a frame into which so many bytes are still to be inserted, which are UTF-8 or not.
     /// Returns whether the message is to be sent.
-    #[doc(hidden)]
     pub fn send_around(
         &self,
         write: &mut BytesMut,

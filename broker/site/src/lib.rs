@@ -2,7 +2,6 @@
 //!
 //! The crate is pure: events and the time go in, and effects come out. The master of each site runs one [`Site`].
 //! `docs/site-replication.md` describes the protocol.
-#![doc(hidden)]
 
 mod api;
 #[cfg(any(test, fuzzing))]

@@ -2,7 +2,6 @@
 //!
 //! A backend takes atomic batches and ordered range reads, and reports their completion as events. Its behavior
 //! never depends on what keys or values mean. `tests/contract` tests every backend against the rules on [`Storage`].
-#![doc(hidden)]
 
 #[cfg(feature = "rocksdb")]
 mod checkpoints;

@@ -18,5 +18,4 @@ pub(crate) use exporter::Exporter;
 pub use import::{ImportArgs, import};
 pub use importer::Importer;
 pub(crate) use retry::RetryingClient;
-#[doc(hidden)]
 pub use site::{SiteExport, SiteExportArgs};

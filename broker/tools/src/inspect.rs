@@ -6,7 +6,6 @@ pub mod clients;
 pub(crate) mod dead_letters;
 pub(crate) mod destination;
 pub mod explain;
-#[doc(hidden)]
 pub mod history;
 pub mod mqtt;
 pub mod network;

@@ -1,7 +1,6 @@
 //! The commands that talk to a running broker: the STOMP client, the admin client, the benchmark and the drill.
 //!
 //! This crate links neither the broker nor a store.
-#![doc(hidden)]
 
 pub mod archive;
 pub mod backup;

@@ -1,6 +1,5 @@
 //! `replicamq reload`: makes running nodes read their configuration again.
 
-#[doc(hidden)]
 pub mod verdict;
 
 use anyhow::ensure;

@@ -1,5 +1,4 @@
 //! Byte streams, TLS and the clock, shared by the broker and its client tools.
-#![doc(hidden)]
 
 pub mod clock;
 pub mod platform;

@@ -97,7 +97,6 @@ where
     }
 
     /// The value from the last time that the files were read.
-    #[doc(hidden)]
     pub fn last(&self) -> T {
         self.current().value.clone()
     }

@@ -33,7 +33,6 @@ impl Stream {
     }
 
     /// False if [`Self::read`] would find nothing. It makes no system call.
-    #[doc(hidden)]
     pub fn may_have_input(&self) -> bool {
         match self {
             Self::Plain(stream) => stream.try_io(Interest::READABLE, || Ok(())).is_ok(),
@@ -76,7 +75,6 @@ impl Stream {
     }
 
     /// Like [`Self::write`] for any buffer.
-    #[doc(hidden)]
     pub fn write_from(&mut self, output: &mut impl Buf) -> io::Result<bool> {
         while output.has_remaining() {
             let written = match self {

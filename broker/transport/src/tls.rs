@@ -16,7 +16,6 @@ mod network;
 mod nodes;
 mod offer;
 mod revocation;
-#[doc(hidden)]
 pub mod service;
 mod sni;
 mod trust_store;
@@ -26,12 +25,10 @@ use std::io;
 use tokio_rustls::rustls::{AlertDescription, CertificateError, Error};
 
 pub use connector::{Trust, TrustPem, server_name};
-#[doc(hidden)]
 pub use expiry::Expiries;
 pub use listener::{Acceptor, check, subject};
 pub use network::check_network;
 pub use nodes::{NodeTls, check_links};
-#[doc(hidden)]
 pub use offer::{Offer, check_cipher_suites};
 
 /// Whether a handshake failed by what was said, and not by the network.

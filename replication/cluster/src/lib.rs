@@ -28,24 +28,17 @@ mod version;
 pub use convert::Malformed;
 pub use incoming::accept;
 pub use links::{LinkConfig, LinkError, LinkEvent, LinkEvents, Links};
-#[doc(hidden)]
 pub use membership::{
-    AccessDigest, Change, DiskUsage, KeeperCertificates, KeeperSecurity, LossPlan, Registry,
+    AccessDigest, Change, ClusterView, DiskUsage, KeeperAccess, KeeperCertificates, KeeperSecurity,
+    LossPlan, MemberInfo, Membership, MembershipConfig, MembershipEvent, OperateError, Operator,
+    Past, Place, RefusedMembership, Registry, Standing,
 };
-pub use membership::{
-    ClusterView, KeeperAccess, MemberInfo, Membership, MembershipConfig, MembershipEvent,
-    OperateError, Operator, Past, Place, RefusedMembership, Standing,
-};
-#[doc(hidden)]
 pub use peering::{PeerConnection, Peering, Responder};
 pub use processes::Named;
-#[doc(hidden)]
 pub use screening::Screening;
-#[doc(hidden)]
 pub use site::{SiteLink, SiteLinkConfig, SiteLinkEvent, SitePeer};
 pub use snapshot::{
     Checkpoint, CheckpointSource, SnapshotError, SnapshotFile, SnapshotManifest, Snapshots,
 };
-#[doc(hidden)]
 pub use tls::{Certificates, LinkTls};
 pub use token::{InvisibleToken, TokenCheck};

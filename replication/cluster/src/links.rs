@@ -55,10 +55,8 @@ pub struct LinkConfig {
     /// The shared secret; every node has the same.
     pub token: Option<String>,
     /// A second token that is accepted but not sent.
-    #[doc(hidden)]
     pub secondary_token: Option<String>,
     /// `None`: clear text only.
-    #[doc(hidden)]
     pub tls: Option<LinkTls>,
     /// The replication port.
     pub bind: SocketAddr,
@@ -213,7 +211,6 @@ impl Links {
         Snapshots::new(Arc::clone(&self.shared))
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn peering(&self) -> Peering {
         Peering(Arc::clone(&self.shared))
@@ -337,7 +334,6 @@ impl Links {
     }
 
     /// The error of a background task that has panicked.
-    #[doc(hidden)]
     pub fn take_panic(&self) -> Option<JoinError> {
         self.shared.take_panic()
     }
@@ -433,7 +429,6 @@ impl LinkEvents {
     }
 
     /// Polls [`Self::recv`].
-    #[doc(hidden)]
     pub fn poll_recv(&mut self, context: &mut Context<'_>) -> Poll<Option<LinkEvent>> {
         self.shared.dropped.register(context.waker());
         loop {

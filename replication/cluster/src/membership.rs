@@ -62,23 +62,18 @@ pub struct MembershipConfig {
     /// With a password only nodes that know it may read or write.
     pub password: Option<String>,
     /// TLS and SASL.
-    #[doc(hidden)]
     pub security: KeeperSecurity,
     /// What to ask for; ZooKeeper may grant something else.
     pub session_timeout: Duration,
     /// How many nodes may vote.
     pub replicas: usize,
     /// `replicas` is only the size of a new cluster; the size that ZooKeeper records overrides it.
-    #[doc(hidden)]
     pub adopts_size: bool,
     /// The last voter set in this node's log, which overrides `replicas`.
-    #[doc(hidden)]
     pub voters: Option<VoterSet>,
     /// The nodes that must all be empty before this one founds a cluster. Without any, it founds one at once.
-    #[doc(hidden)]
     pub members: Vec<NodeId>,
     /// The directory had no entries when it was opened, not even in damaged files.
-    #[doc(hidden)]
     pub is_empty: bool,
     /// This node.
     pub node: NodeId,
@@ -106,10 +101,8 @@ pub struct MembershipConfig {
     /// The newest keyspace format that this node reads.
     pub keyspace_format: u32,
     /// `optional` or `required`, if this node uses TLS with the others.
-    #[doc(hidden)]
     pub replication_tls: Option<String>,
     /// Whether the admin port speaks TLS.
-    #[doc(hidden)]
     pub admin_tls: bool,
 }
 
@@ -174,7 +167,6 @@ pub struct MemberInfo {
     /// `host:port` for operators' commands, or `https://host:port` if that port speaks TLS.
     pub admin_address: String,
     /// `optional` or `required`, if it uses TLS with other nodes.
-    #[doc(hidden)]
     pub replication_tls: Option<String>,
     /// The operator's preference.
     pub weight: u32,
@@ -185,15 +177,12 @@ pub struct MemberInfo {
     /// The newest keyspace format that it reads. Release 0.1.0 does not advertise one.
     pub keyspace_format: Option<u32>,
     /// Its disk usage. Release 0.1.0 advertises none.
-    #[doc(hidden)]
     pub disk: DiskUsage,
     /// Release 0.1.0 advertises none.
-    #[doc(hidden)]
     pub access: Option<AccessDigest>,
 }
 
 /// Digests of a node's users and rules, for comparison with other nodes. They reveal nothing about passwords.
-#[doc(hidden)]
 #[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(default)]
 pub struct AccessDigest {
@@ -216,7 +205,6 @@ pub struct AccessDigest {
 }
 
 /// What a node advertises about its disk.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 #[serde(default)]
 pub struct DiskUsage {
@@ -267,13 +255,10 @@ pub enum MembershipEvent {
         won: bool,
     },
     /// This node can neither found nor join a cluster yet, for this reason. Comes only before `Joined`.
-    #[doc(hidden)]
     Waiting(String),
     /// The recorded size, which replaces `replicas`. Comes only before `Joined`.
-    #[doc(hidden)]
     Size(usize),
     /// An operator has decided that this empty store counts as in sync.
-    #[doc(hidden)]
     LossAccepted,
     /// This node cannot be part of the cluster. Nothing follows.
     Refused(RefusedMembership),
@@ -309,7 +294,6 @@ pub enum RefusedMembership {
         path: String,
     },
     /// The directory's cluster never had a master, and has yielded to nodes with data.
-    #[doc(hidden)]
     #[error(
         "this data directory belongs to cluster {store}, which has been replaced at {path} by an older cluster with data: move the directory aside, and start the node with an empty one"
     )]
@@ -409,7 +393,6 @@ pub struct Membership {
 
 impl Membership {
     /// The error of the background task, if it has panicked.
-    #[doc(hidden)]
     pub fn take_panic(&mut self) -> Option<JoinError> {
         self.tasks
             .try_join_next()?
@@ -461,7 +444,6 @@ impl Membership {
     ///
     /// It stays known while the node is disconnected. A write of 250 ms or more is repeated, after five times its
     /// duration and at most 20 s, so the value also falls in an idle cluster.
-    #[doc(hidden)]
     #[must_use]
     pub fn write_ms(&self) -> Option<u64> {
         let time = self.health.write_time()?;
@@ -469,7 +451,6 @@ impl Membership {
     }
 
     /// Why the last attempt to connect failed. Meaningful only while the node is disconnected.
-    #[doc(hidden)]
     #[must_use]
     pub fn connect_failure(&self) -> Option<String> {
         self.health.failure()
@@ -483,13 +464,11 @@ impl Membership {
     }
 
     /// Records a voter set that the master of `epoch` has committed. The master repeats it until ZooKeeper shows it.
-    #[doc(hidden)]
     pub fn publish(&self, epoch: Epoch, voters: VoterSet) {
         drop(self.publications.try_send((epoch, voters)));
     }
 
     /// Sets the last voter set in this node's log, with which it registers again if ZooKeeper loses its data.
-    #[doc(hidden)]
     pub fn set_voters(&self, voters: Option<&VoterSet>) {
         if self.voters.borrow().as_ref() != voters {
             self.voters.send_replace(voters.cloned());
@@ -523,21 +502,18 @@ impl Membership {
     }
 
     /// Publishes this node's disk usage: at most once a second, and at once when `is_short` changes.
-    #[doc(hidden)]
     pub fn advertise_disk(&self, disk: DiskUsage) {
         self.advert
             .send_if_modified(|advert| std::mem::replace(&mut advert.disk, disk) != disk);
     }
 
     /// Publishes the digest of this node's users and rules.
-    #[doc(hidden)]
     pub fn advertise_access(&self, access: AccessDigest) {
         self.advert
             .send_modify(|advert| advert.access = Some(access));
     }
 
     /// While the node has no master, a disconnected session is replaced as soon as a new one can be had.
-    #[doc(hidden)]
     pub fn set_needs_election(&self, needs: bool) {
         self.needs_election
             .send_if_modified(|current| std::mem::replace(current, needs) != needs);

@@ -39,7 +39,6 @@ pub trait Disk: Debug + Send + Sync {
     fn pause(&self, _: Duration) {}
     /// Opens an existing file for writes that bypass the page cache. Their offsets, lengths and
     /// addresses must be multiples of a page. A sync through any handle of the file covers them.
-    #[doc(hidden)]
     fn open_direct(&self, _: &Path) -> io::Result<Arc<dyn DiskFile>> {
         Err(io::ErrorKind::Unsupported.into())
     }

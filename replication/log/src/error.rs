@@ -32,7 +32,6 @@ impl DiskError {
 
     /// Whether there was no space for a new segment. The log is intact and synced then, and accepts
     /// the remaining entries once there is.
-    #[doc(hidden)]
     pub fn is_segment_refused(&self) -> bool {
         self.operation == RESERVE && self.is_lack_of_room()
     }

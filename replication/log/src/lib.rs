@@ -30,6 +30,4 @@ pub use log::{
     BATCH_BYTES_MAX, Cursor, Floor, Held, Index, Log, LogOptions, Retention, drop_applied,
     has_damaged_prefix, log_begins,
 };
-#[doc(hidden)]
-pub use notes::LogOnly;
-pub use notes::{Fill, Notes, Preview, Recovery};
+pub use notes::{Fill, LogOnly, Notes, Preview, Recovery};

@@ -156,7 +156,6 @@ impl Log {
     }
 
     /// Lets large writes bypass the page cache. They then wait for the disk, so it suits a log that syncs every group.
-    #[doc(hidden)]
     pub fn set_direct_writes(&mut self, is_enabled: bool) {
         self.direct.is_enabled = is_enabled;
     }

@@ -286,7 +286,6 @@ impl Notes {
 
     /// Verifies the entries that the store has flushed, and drops the closed log up to the last bad one. Returns
     /// whether it did. A log that no longer counts stays as it is, for a salvage.
-    #[doc(hidden)]
     pub fn drop_damaged_prefix(
         &self,
         options: &LogOptions,
@@ -311,7 +310,6 @@ impl Notes {
     }
 
     /// The damage that this start has removed from the log. It cost no entry that the store lacks.
-    #[doc(hidden)]
     pub fn dropped_damage(&self) -> Option<&Damage> {
         self.dropped.get()
     }

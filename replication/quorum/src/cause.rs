@@ -25,7 +25,6 @@ pub struct Cause {
 
 impl Quorum {
     /// Returns the latest cause once.
-    #[doc(hidden)]
     pub fn take_cause(&mut self) -> Option<Cause> {
         self.cause.take()
     }

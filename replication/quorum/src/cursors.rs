@@ -267,7 +267,6 @@ impl Quorum {
     }
 
     /// Which epoch wrote each entry of this node's log.
-    #[doc(hidden)]
     #[must_use]
     pub fn history(&self) -> &EpochHistory {
         &self.log.history

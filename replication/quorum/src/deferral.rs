@@ -119,7 +119,6 @@ impl Quorum {
     }
 
     /// When [`Quorum::send_deferred`] must be called if no event arrives earlier.
-    #[doc(hidden)]
     #[must_use]
     pub fn deferred_due_ms(&self) -> Option<u64> {
         let State::Master(master) = &self.state else {
@@ -132,7 +131,6 @@ impl Quorum {
     }
 
     /// Sends the deferred entries that are due.
-    #[doc(hidden)]
     pub fn send_deferred(&mut self, now_ms: u64, effects: &mut Vec<Effect>) {
         self.now_ms = self.now_ms.max(now_ms);
         if self.deferred_due_ms().is_some_and(|due| due <= self.now_ms) {

@@ -21,7 +21,6 @@ pub struct Recovered {
     /// missing: no promise before the log has caught up with a master's commits.
     pub filling: bool,
     /// The voter set in the store, followed by those in the entries after `applied`.
-    #[doc(hidden)]
     pub voter_sets: Vec<VoterSet>,
 }
 
@@ -204,7 +203,6 @@ pub enum Effect {
         version: i32,
     },
     /// Record a committed voter set in ZooKeeper, unless a later epoch was claimed. See [`crate::Resizing::after`].
-    #[doc(hidden)]
     Publish {
         /// This master's epoch.
         epoch: Epoch,

@@ -36,7 +36,6 @@ mod tests;
 mod transfer;
 mod voters;
 
-#[doc(hidden)]
 pub use cause::{Cause, CauseKind};
 pub use entry::Entry;
 pub use event::{Effect, Event, Recovered, Role};
@@ -48,11 +47,8 @@ pub use message::{Appended, AskAnswer, Entries, Hello, Message, PromiseAnswer};
 pub use outlook::{Outlook, UNFILLED};
 pub use position::{EPOCHS_MAX, Epoch, EpochHistory, EpochStart, Position, Sequence};
 pub use quorum::{Config, Quorum};
-#[doc(hidden)]
 pub use repair::{Refill, StoreCondition};
-#[doc(hidden)]
 pub use speed::{NodeHealth, is_slower};
 pub use sync::{Copy, SyncMode};
 pub use transfer::TransferError;
-#[doc(hidden)]
 pub use voters::{Resizing, VoterSet};

@@ -48,10 +48,8 @@ pub struct Limits {
     pub message_bytes_max: usize,
     /// The interval between messages to a replica that commits are not waiting for. It also bounds how much longer a
     /// commit takes when a faster replica stalls.
-    #[doc(hidden)]
     pub deferral_ms: u64,
     /// No replica is deferred below this many commits a second, where it would save little.
-    #[doc(hidden)]
     pub deferral_rate_min: u64,
 }
 

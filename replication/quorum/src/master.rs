@@ -38,10 +38,8 @@ pub struct ReplicaStatus {
     /// It takes a checkpoint.
     pub filling: bool,
     /// It can vote, and has answered within the lease.
-    #[doc(hidden)]
     pub is_available: bool,
     /// It has everything that was committed a moment ago.
-    #[doc(hidden)]
     pub is_caught_up: bool,
 }
 

@@ -64,6 +64,5 @@ pub struct Keeper {
     /// Who led last.
     pub epoch: EpochRecord,
     /// Set once the cluster has been resized. `voters` then lists registrations, which need not vote.
-    #[doc(hidden)]
     pub resizing: Option<Box<Resizing>>,
 }

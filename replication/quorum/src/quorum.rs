@@ -255,7 +255,6 @@ impl Quorum {
 
     /// Ends the lease at `ends_ms` at the latest, for a master that depends on a lock outside the quorum.
     /// It takes effect with the next step.
-    #[doc(hidden)]
     pub fn limit_lease(&mut self, ends_ms: u64) {
         self.lease_limit_ms = ends_ms;
     }

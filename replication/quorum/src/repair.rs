@@ -76,7 +76,6 @@ impl Progress {
     }
 }
 
-#[doc(hidden)]
 impl Quorum {
     /// `Unusable` must be set before the first step, and is final.
     pub fn set_store_condition(&mut self, condition: StoreCondition) {

@@ -39,21 +39,18 @@ impl Resize {
 
 impl Quorum {
     /// The number of voting members.
-    #[doc(hidden)]
     #[must_use]
     pub fn size(&self) -> usize {
         self.config.replicas
     }
 
     /// The last voter set in this node's log.
-    #[doc(hidden)]
     #[must_use]
     pub fn logged_voters(&self) -> Option<&VoterSet> {
         self.log.voters.last()
     }
 
     /// Whether a voter set overrides the configured size.
-    #[doc(hidden)]
     #[must_use]
     pub fn is_resized(&self) -> bool {
         self.voter_set().is_some()
@@ -101,7 +98,6 @@ impl Quorum {
     }
 
     /// The node to which this master should hand over, because it is to be removed.
-    #[doc(hidden)]
     pub fn successor_for_removal(&mut self) -> Option<NodeId> {
         let is_removed = self.request()?.remove.as_ref() == Some(&self.config.node);
         if !is_removed || self.now_ms < self.resize.hand_over_at_ms {

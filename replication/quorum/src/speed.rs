@@ -187,7 +187,6 @@ impl Speed {
     }
 }
 
-#[doc(hidden)]
 impl Quorum {
     /// Replaces the reports of all nodes, including this one.
     pub fn set_health(&mut self, health: BTreeMap<NodeId, NodeHealth>) {

@@ -180,14 +180,12 @@ impl Quorum {
     }
 
     /// Whether this master was chosen by its predecessor.
-    #[doc(hidden)]
     #[must_use]
     pub fn was_designated(&self) -> bool {
         matches!(&self.state, State::Master(master) if self.designated_in == Some(master.epoch))
     }
 
     /// Whether this master's successor has the whole log, and has been told to stand.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_called_successor(&self) -> bool {
         matches!(&self.state, State::Master(master) if master.leaving.as_ref().is_some_and(|it| it.told))

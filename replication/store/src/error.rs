@@ -142,7 +142,6 @@ pub enum FatalError {
 
 impl FatalError {
     /// Whether it concerns RocksDB's files, and not the log or the small files.
-    #[doc(hidden)]
     pub fn is_in_tables(&self) -> bool {
         matches!(self, Self::Store { path, .. } | Self::StoreDamaged { path, .. } if path.ends_with(STORE))
     }

@@ -96,7 +96,6 @@ pub fn give_up(directory: &Path) -> Result<(), OpenError> {
 
 /// Removes the cluster id from a closed store that has never voted or held an entry, so that it can
 /// join another cluster. Returns false, and changes nothing, for any other store.
-#[doc(hidden)]
 pub fn leave_cluster_if_unused(options: &Options) -> Result<bool, OpenError> {
     let is_unused = look(options)?.is_some_and(|seen| {
         seen.damage.is_none()

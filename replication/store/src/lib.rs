@@ -43,30 +43,24 @@ mod voters;
 mod writer;
 
 pub use aside::Aside;
-#[doc(hidden)]
 pub use backup::{BackupCheckpoint, UnreadableCheckpoint, VerifiedCheckpoint};
-#[doc(hidden)]
 pub use budget::DiskBudget;
 pub use damage::Damage;
 pub use directory::{outgoing_directory, owner, staging_directory};
-#[doc(hidden)]
-pub use error::is_volume_full;
-pub use error::{CheckpointError, ClusterError, FatalError, InstallError, OpenError};
+pub use error::{
+    CheckpointError, ClusterError, FatalError, InstallError, OpenError, is_volume_full,
+};
 pub use event::{Load, ReadLog, StoreEvent};
 pub use holds::LogHold;
 pub use identity::Identity;
-pub use install::{give_up, install, leave_cluster_if_unused, verify};
-#[doc(hidden)]
-pub use install::{give_up_tables, replace_store};
+pub use install::{
+    give_up, give_up_tables, install, leave_cluster_if_unused, replace_store, verify,
+};
 pub use look::{Seen, look};
 pub use options::{COMMANDS_MAX, Options, Scrub, SyncMode, SyncObserver};
 pub use readable::copy_readable;
 pub use replicamq_log::{BATCH_BYTES_MAX, DiskError, Fill, LogError};
-#[doc(hidden)]
 pub use restore::{Restore, RestoreError};
-#[doc(hidden)]
-pub use salvage::add_to_salvaged;
-pub use salvage::{check_tables, salvage};
-#[doc(hidden)]
+pub use salvage::{add_to_salvaged, check_tables, salvage};
 pub use space::{Pressure, SpaceReport, release_space};
 pub use store::{CheckpointInfo, Notify, Opened, Sizes, Store};

@@ -95,7 +95,6 @@ pub struct IntactLog {
 
 impl Seen {
     /// Like [`look`] for the log alone, in a directory that has a store. `None` if the node could not vote with that log.
-    #[doc(hidden)]
     pub fn intact_log(options: &Options) -> Result<Option<IntactLog>, OpenError> {
         let path = &options.directory;
         let _lock = lock::look(path)?;

@@ -12,13 +12,11 @@ const KIND: &str = "namesake";
 
 impl Store {
     /// The file that holds the record.
-    #[doc(hidden)]
     pub fn namesake_file(&self) -> PathBuf {
         self.options.directory.join(FILE)
     }
 
     /// Records the replication address of a namesake at `zk_path`. Durable when it returns.
-    #[doc(hidden)]
     pub fn record_namesake(&self, zk_path: &str, address: &str) -> Result<(), DiskError> {
         let fields = [("zk_path", zk_path), ("address", address)]
             .into_iter()
@@ -28,7 +26,6 @@ impl Store {
     }
 
     /// The address of the namesake that was met at `zk_path`. A record that names no readable path applies to all.
-    #[doc(hidden)]
     pub fn recorded_namesake(&self, zk_path: &str) -> Result<Option<String>, DiskError> {
         let fields = match sealed::load(&RealDisk, &self.namesake_file(), KIND)? {
             Loaded::Missing => return Ok(None),

@@ -41,7 +41,6 @@ pub struct Scrub {
 }
 
 /// Receives the duration of each sync of the log, on the log's thread.
-#[doc(hidden)]
 pub trait SyncObserver: Debug + Send + Sync {
     /// Must not block.
     fn synced(&self, duration: Duration);
@@ -68,10 +67,8 @@ pub struct Options {
     pub adopts: bool,
     /// Whether a node whose tables alone are damaged opens with its log, and keeps its vote. Its owner must
     /// check [`crate::Store::is_log_only`].
-    #[doc(hidden)]
     pub keeps_log: bool,
     /// Set when the store is reopened after damage. If none is on record, it is looked for in the applied entries.
-    #[doc(hidden)]
     pub expects_damage: bool,
     /// Size of one log file.
     pub segment_bytes: u64,
@@ -85,7 +82,6 @@ pub struct Options {
     /// When an appended entry is synced.
     pub sync: SyncMode,
     /// Whether large appends may bypass the page cache in [`SyncMode::Disk`].
-    #[doc(hidden)]
     pub direct_writes: bool,
     /// RocksDB's block cache, with its indexes.
     pub block_cache_bytes: usize,
@@ -94,9 +90,7 @@ pub struct Options {
     /// `None`: what nobody reads may rot unseen.
     pub scrub: Option<Scrub>,
     /// Set by [`DiskBudget::apply`]. Without one, the store does not watch the free space.
-    #[doc(hidden)]
     pub budget: Option<DiskBudget>,
-    #[doc(hidden)]
     pub sync_observer: Option<Arc<dyn SyncObserver>>,
 }
 

@@ -86,7 +86,6 @@ impl Restore {
     }
 
     /// Adds a record to the restored store.
-    #[doc(hidden)]
     pub fn add(&mut self, key: &[u8], value: &[u8]) {
         self.added.push((key.to_vec(), value.to_vec()));
     }

@@ -162,31 +162,26 @@ impl Store {
     }
 
     /// Like [`Store::note_damage`], for damage that is confined to the tables.
-    #[doc(hidden)]
     pub fn note_table_damage(&self) {
         self.directory.record_table_damage();
     }
 
     /// Whether the last scrub found only bad applied entries, which [`Options::expects_damage`] removes.
-    #[doc(hidden)]
     pub fn has_damaged_prefix(&self) -> bool {
         self.progress.has_damaged_prefix.load(Ordering::Acquire)
     }
 
     /// The damage that was removed from the applied part of the log when the store was opened.
-    #[doc(hidden)]
     pub fn dropped_damage(&self) -> Option<&replicamq_log::Damage> {
         self.directory.notes().dropped_damage()
     }
 
     /// Whether it was opened with its log alone. It then applies nothing, and answers no reads.
-    #[doc(hidden)]
     pub fn is_log_only(&self) -> bool {
         self.table.is_none()
     }
 
     /// Pauses compaction and reads all tables at full speed. Damage is reported by [`StoreEvent::Rotten`].
-    #[doc(hidden)]
     pub fn verify_now(&self) {
         if let Some(scrubber) = &self.queues().scrubber {
             // A full queue already has this request.
@@ -342,7 +337,6 @@ impl Store {
     }
 
     /// The latest measurements of disk usage, at most about a second old. Never waits for the disk.
-    #[doc(hidden)]
     pub fn space(&self) -> SpaceReport {
         let space = &self.progress.space;
         SpaceReport {
@@ -354,13 +348,11 @@ impl Store {
     }
 
     /// How scarce free space was at the last measurement.
-    #[doc(hidden)]
     pub fn pressure(&self) -> crate::Pressure {
         self.progress.space.pressure()
     }
 
     /// While set, the store gives back what space it can, however much is free.
-    #[doc(hidden)]
     pub fn want_space(&self, is_wanted: bool) {
         let space = &self.progress.space;
         space.is_wanted.store(is_wanted, Ordering::Release);

@@ -36,7 +36,6 @@ fn read(table: &Table, index: &Index) -> Result<Vec<VoterSet>, TableError> {
 
 impl Store {
     /// The last voter set in the store or its log, also if it is not in sync.
-    #[doc(hidden)]
     pub fn voters(&self) -> Result<Option<VoterSet>, OpenError> {
         let closed = || TableError::Damaged("it is damaged".to_owned());
         let table = self.table.as_ref().ok_or_else(closed);
@@ -48,7 +47,6 @@ impl Store {
 
     /// A random id for the cluster that this directory is to found. It stays the same until [`Store::end_founding`],
     /// so that an interrupted attempt finds its own znodes, and differs between copies of the directory.
-    #[doc(hidden)]
     pub fn founding_id(&self) -> Result<String, DiskError> {
         let path = self.options.directory.join(FOUNDING);
         if let Loaded::Fields(fields) = sealed::load(&RealDisk, &path, FOUNDING_KIND)?
@@ -63,14 +61,12 @@ impl Store {
     }
 
     /// Discards that id.
-    #[doc(hidden)]
     pub fn end_founding(&self) -> Result<(), DiskError> {
         files::remove(&self.options.directory.join(FOUNDING))
     }
 
     /// Makes a standalone broker's directory that of `cluster`, with these voters. After a crash it is either still a
     /// standalone directory, or has both.
-    #[doc(hidden)]
     pub fn found_cluster(&self, cluster: &str, voters: &VoterSet) -> Result<(), FatalError> {
         let table = self
             .table

@@ -235,7 +235,6 @@ fn limit_default_ports(xml: &mut Keys, given: &Keys) {
 
 impl Conversion {
     /// The configuration that `serve` resolves with these flags and variables, provided that there are no `obstacles`.
-    #[doc(hidden)]
     pub fn load(&self, mut given: Keys, matches: &ArgMatches) -> Result<Loaded, Refusal> {
         variables::check(std::env::vars_os().map(|(name, _)| name.to_string_lossy().into_owned()))?;
         let mut origins = Origins::from_matches(matches);
@@ -244,7 +243,6 @@ impl Conversion {
     }
 
     /// The report entries that `serve` logs. Fails if there are `obstacles`.
-    #[doc(hidden)]
     pub fn warnings(&self, path: &Path) -> Result<Vec<String>, Refusal> {
         self.check(path, Effect::StopsUnlessWaived)?;
         let notable = self

@@ -29,7 +29,6 @@ pub(crate) fn suits_version(suite: &str, version: Option<TlsVersion>) -> bool {
 pub(crate) const SEPARATORS: [char; 2] = ['+', ','];
 
 /// A non-empty selection of names.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NameSet {
     known: &'static [&'static str],

@@ -14,7 +14,6 @@ pub(crate) const CONNECT_TIMEOUT_MS: RangeInclusive<u64> = 1_000..=600_000;
 macro_rules! overrides {
     ($($name:literal $field:ident: $kind:ty = $parse:expr;)*) => {
         /// `None` keeps the broker's default. `docs/connectors.md` describes the options.
-        #[doc(hidden)]
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
         pub struct Overrides {
             $(pub $field: Option<$kind>,)*
@@ -64,7 +63,6 @@ overrides! {
 }
 
 /// The two intervals of a STOMP client's `heart-beat` header.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HeartBeatHeader {
     pub send_ms: u64,

@@ -23,7 +23,6 @@ const RULE_KINDS: &[&DefinitionKind] = &[&PERMISSION, &POLICY, &QUOTA];
 
 impl Authentication {
     /// The configured sources, by their names in `identity_sources`.
-    #[doc(hidden)]
     pub fn identity_sources(&self) -> impl Iterator<Item = &'static str> {
         let all = [
             (CERTIFICATE, self.certificates.is_some()),
@@ -35,7 +34,6 @@ impl Authentication {
     }
 
     /// Whether a source outside the broker can log users in on the admin port.
-    #[doc(hidden)]
     pub fn has_external_operators(&self) -> bool {
         self.identity_sources().any(|name| name != CERTIFICATE)
     }
@@ -213,7 +211,6 @@ impl Definitions {
 
 impl Config {
     /// Replaces the node's own users, roles, rules and policies. Fails if a selector is invalid in the node's dialect.
-    #[doc(hidden)]
     pub fn with_definitions(&self, definitions: &Definitions) -> Result<Self, Refusal> {
         let policies =
             |table: &policy::Table, origin: &Origin| table.rules(origin, self.compatibility);

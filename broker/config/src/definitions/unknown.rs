@@ -10,7 +10,6 @@ const WARNINGS_MAX: usize = 10;
 
 impl Definitions {
     /// Warns of the names that were known or unused in `old`. An external source of users can supply any name.
-    #[doc(hidden)]
     #[must_use]
     pub fn unknown_name_warnings(&self, old: &Self, effective: &Authentication) -> Vec<String> {
         if effective.identity_sources().next().is_some() || !effective.is_required() {

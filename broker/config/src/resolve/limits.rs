@@ -60,7 +60,6 @@ fn inflated_default(limits: &Limits) -> Bytes {
 
 impl crate::Config {
     /// The value of the key `inflated_bytes_max`.
-    #[doc(hidden)]
     pub fn inflated_bytes_max(&self) -> usize {
         let set = serde_json::from_str::<Bytes>(self.settings.get("inflated_bytes_max"));
         length(set.unwrap_or(inflated_default(&self.limits)).0)

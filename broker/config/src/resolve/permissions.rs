@@ -22,7 +22,6 @@ impl Resolver {
 
 impl Config {
     /// Warnings about rules and roles that probably do not have the intended effect.
-    #[doc(hidden)]
     pub fn permission_warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
         let has_rules = !self.permissions.is_empty();

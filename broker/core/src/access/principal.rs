@@ -35,7 +35,6 @@ pub struct Principal {
 
 impl Principal {
     /// The name of the gateways' system principal, which is also the recorded owner of their subscriptions.
-    #[doc(hidden)]
     pub const GATEWAY: &str = "(gateway)";
 
     pub(crate) fn owner_name(&self) -> Cow<'_, str> {

@@ -42,7 +42,6 @@ pub enum Command {
     /// Store or forward one message.
     Send(Box<Send>),
     /// Transfer a part of a body that is stored outside its message.
-    #[doc(hidden)]
     Body(BodyStep),
     /// Begin to receive.
     Subscribe(Box<Subscribe>),
@@ -76,7 +75,6 @@ pub enum Command {
         receipt: Option<Receipt>,
     },
     /// Find or delete a durable subscription of any client id.
-    #[doc(hidden)]
     Durable(Box<DurableRequest>),
     /// A consumer is done with deliveries, or gives them back.
     Acknowledge(Acknowledge),
@@ -167,16 +165,12 @@ pub enum Command {
     },
     /// Replaces the connection's [`Peer::principal`], and closes the subscriptions and producers that
     /// the new one may not have. It has no answer, and is ignored before `Connect`.
-    #[doc(hidden)]
     SetPrincipal(Option<Arc<Principal>>),
     /// Like `Disconnect`, for a client that left without closing its session, as in a crash.
-    #[doc(hidden)]
     Lost,
     /// A step of a network bridge.
-    #[doc(hidden)]
     Bridge(Box<BridgeCommand>),
     /// A step of an MQTT session.
-    #[doc(hidden)]
     Mqtt(Box<mqtt::Request>),
     /// Nothing but an answer once everything this connection asked before is done.
     Flush {
@@ -236,19 +230,14 @@ pub struct Peer {
     /// From where it came.
     pub address: Option<SocketAddr>,
     /// The verified identity; `None` if the broker does not authenticate clients.
-    #[doc(hidden)]
     pub principal: Option<Arc<Principal>>,
     /// `openwire`, `stomp`, `amqp`, `mqtt`, `bridge`, `http` or `in-process`.
-    #[doc(hidden)]
     pub protocol: &'static str,
     /// The scheme of its connector; empty without a client socket.
-    #[doc(hidden)]
     pub transport: &'static str,
     /// Selects how the broker treats the connection. `protocol` is only a label.
-    #[doc(hidden)]
     pub kind: ClientKind,
     /// The rules of its connector.
-    #[doc(hidden)]
     pub rules: super::connector::ConnectorRules,
 }
 
@@ -266,7 +255,6 @@ impl Peer {
     }
 
     /// Sets the kind of client.
-    #[doc(hidden)]
     #[must_use]
     pub fn with_kind(self, kind: ClientKind) -> Self {
         Self { kind, ..self }
@@ -428,7 +416,6 @@ pub struct Subscribe {
     /// ends with its last consumer.
     pub shared: Option<String>,
     /// The client id of the durable or shared subscription, if it is not the connection's. Empty for none.
-    #[doc(hidden)]
     pub client_id: Option<String>,
     /// Of a topic: leave out what its own connection publishes; what any connection with its client
     /// id does, if it is durable.
@@ -495,7 +482,6 @@ pub enum Credit {
     Deliveries(u32),
     /// Until the subscription has had this many deliveries since it began. Unlike the others, this is not
     /// affected by deliveries that are still on their way to the session.
-    #[doc(hidden)]
     Total(u64),
 }
 
@@ -546,7 +532,6 @@ pub enum Absent {
     /// the ids of the first, if not all before are meant, and of the last.
     Recovered(Option<Box<str>>, Box<str>),
     /// The ends must also match these message ids, and only deliveries that are certainly meant are settled.
-    #[doc(hidden)]
     Jms(Box<super::jms::Details>),
 }
 

@@ -1,7 +1,6 @@
 //! The rules that a connector sets for each of its connections.
 
 /// The default leaves everything to the broker's limits and the client's protocol.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ConnectorRules {
     /// Whether a connection replaces the one that has its client id. `None`: only between MQTT clients.

@@ -56,7 +56,6 @@ pub enum Effect {
     /// Hand a message to a consumer.
     Deliver(Delivery),
     /// The answer to [`BodyStep::Read`](crate::BodyStep::Read).
-    #[doc(hidden)]
     Chunk {
         /// To whom.
         connection: ConnectionId,
@@ -103,7 +102,6 @@ pub enum Effect {
         outcome: Operated,
     },
     /// The answer to [`Broker::request`](crate::Broker::request).
-    #[doc(hidden)]
     Answered {
         /// The token of the request.
         token: u64,
@@ -111,7 +109,6 @@ pub enum Effect {
         outcome: Box<Result<Response, Failure>>,
     },
     /// Something for the broker at the other end of a network bridge.
-    #[doc(hidden)]
     Bridge {
         /// The bridge.
         connection: ConnectionId,
@@ -119,7 +116,6 @@ pub enum Effect {
         event: Box<BridgeEvent>,
     },
     /// An MQTT session was started or resumed.
-    #[doc(hidden)]
     MqttOpened {
         /// Its connection.
         connection: ConnectionId,
@@ -127,7 +123,6 @@ pub enum Effect {
         opened: Box<Opened>,
     },
     /// The durable subscription that a [`DurableRequest`](crate::DurableRequest) asked for.
-    #[doc(hidden)]
     Durable {
         /// The connection that asked.
         connection: ConnectionId,
@@ -188,11 +183,9 @@ pub enum Note {
         name: String,
     },
     /// A client was denied something, or deleted something.
-    #[doc(hidden)]
     #[error("{0:?}")]
     Audit(Box<AuditEvent>),
     /// A network bridge has a problem.
-    #[doc(hidden)]
     #[error("{0}")]
     Bridge(BridgeNote),
 }

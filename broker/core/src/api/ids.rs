@@ -26,7 +26,6 @@ pub struct Receipt(pub u64);
 impl Receipt {
     /// A `Flush` with this number may follow `Disconnect`. Its answer comes after all others of the connection,
     /// or not at all if a large transaction of the connection is still being published.
-    #[doc(hidden)]
     pub const FINAL: Self = Self(u64::MAX);
 }
 

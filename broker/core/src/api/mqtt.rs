@@ -75,10 +75,8 @@ pub enum Step {
         expiry_s: Option<u32>,
     },
     /// The client's maximum packet size, if it has one. Precedes [`Step::Start`].
-    #[doc(hidden)]
     LimitPackets(u32),
     /// Discards a delivery that exceeds that size.
-    #[doc(hidden)]
     TooLarge(SubscriptionId, DeliveryId),
 }
 

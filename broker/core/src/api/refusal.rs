@@ -135,7 +135,6 @@ pub enum Refusal {
     )]
     DeliveryUnknown,
     /// A transacted consumer repeated an acknowledgement that was refused before.
-    #[doc(hidden)]
     #[error(
         "the consumer keeps acknowledging messages that it no longer owns: close it and create a new one"
     )]
@@ -228,7 +227,6 @@ pub enum Refusal {
         cure: &'static str,
     },
     /// A quota of the user or of one of its groups would be exceeded.
-    #[doc(hidden)]
     #[error("{} would exceed the limit of {limit}: {}", resource.description(), resource.remedy())]
     QuotaExceeded {
         /// The kind of object that the quota counts.
@@ -237,7 +235,6 @@ pub enum Refusal {
         limit: u64,
     },
     /// The client id of an MQTT connection is not valid, for which that protocol has a return code.
-    #[doc(hidden)]
     #[error("{0}")]
     InvalidMqttClientId(Box<Refusal>),
 }

@@ -22,7 +22,6 @@ pub struct Schedule {
     /// Begins a series again and again. With a single delivery in it, that is at the time itself.
     pub cron: Option<Cron>,
     /// The JMS properties that asked for this schedule, as a primitive map. Browsing shows them with their types.
-    #[doc(hidden)]
     pub properties: Bytes,
 }
 

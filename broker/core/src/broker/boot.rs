@@ -120,7 +120,6 @@ impl Boot {
     }
 
     /// The stored definitions, once everything was added. `None` if they are corrupt, which [`Self::finish`] reports.
-    #[doc(hidden)]
     #[must_use]
     pub fn definitions(&self) -> Option<&StoredDefinitions> {
         let all = &self.records.definitions;
@@ -128,7 +127,6 @@ impl Boot {
     }
 
     /// Replaces the limits with which the broker is built.
-    #[doc(hidden)]
     pub fn set_limits(&mut self, limits: Limits) {
         self.limits = limits;
     }

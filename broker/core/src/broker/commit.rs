@@ -71,7 +71,6 @@ impl Broker {
         self.outbox.owes()
     }
 
-    #[doc(hidden)]
     pub fn take_spans(&mut self, is_stalled: bool) -> Vec<crate::Span> {
         self.spans.take(is_stalled)
     }

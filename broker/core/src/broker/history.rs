@@ -47,7 +47,6 @@ fn client_deliveries(failure: &str) -> Option<u32> {
 }
 
 impl Broker {
-    #[doc(hidden)]
     pub fn history_outline(&self, address: Address<'_>) -> Outline {
         let mut outline = self
             .history
@@ -61,7 +60,6 @@ impl Broker {
         outline
     }
 
-    #[doc(hidden)]
     pub fn history_totals(&self) -> Totals {
         let mut totals = self.history.totals(self.now_ms);
         if self.history.is_enabled && !self.records_history() {
@@ -72,7 +70,6 @@ impl Broker {
     }
 
     /// Up to `most` destinations with history, from behind the address `last`.
-    #[doc(hidden)]
     pub fn history_summaries(&self, last: &str, most: usize) -> Vec<Summary> {
         self.history.summaries(last).take(most).collect()
     }

@@ -19,7 +19,6 @@ pub(super) struct Ids {
 
 impl Broker {
     /// The id in the store. `None` only if the store has none and the limits have no identity.
-    #[doc(hidden)]
     pub fn broker_id(&self) -> Option<&str> {
         self.ids.broker.as_deref()
     }

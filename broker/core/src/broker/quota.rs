@@ -145,7 +145,6 @@ impl QuotaUsage {
 
 impl Broker {
     /// Replaces the quotas, and counts the open connections toward the new ones.
-    #[doc(hidden)]
     pub fn set_quotas(&mut self, quotas: &Quotas) {
         if *quotas == self.limits.quotas {
             return;

@@ -19,7 +19,6 @@ impl Broker {
     ///
     /// An existing queue or subscription keeps its `prioritized` setting, and a consumer keeps its
     /// prefetch and its limit on pending messages.
-    #[doc(hidden)]
     pub fn reconfigure(
         &mut self,
         mut policies: Policies,

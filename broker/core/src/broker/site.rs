@@ -38,7 +38,6 @@ impl StoredSite {
 impl Broker {
     /// Makes this broker and all later ones on its store stamp their messages. Does nothing while the keyspace format of
     /// sites is not writable.
-    #[doc(hidden)]
     pub fn stamp_writes(&mut self) {
         if self.outbox.encoder.stamps.is_none() && self.may_write(site::FORMAT) {
             self.note_format(site::FORMAT);

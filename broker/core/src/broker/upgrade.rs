@@ -18,19 +18,16 @@ pub(super) struct Formats {
 impl Broker {
     /// Sets the newest keyspace format that every member of the cluster can read. It can go down
     /// again; a format that the store already has stays writable.
-    #[doc(hidden)]
     pub fn set_cluster_format(&mut self, format: u32) {
         self.formats.cluster = format;
     }
 
     /// The newest keyspace format whose records may be written.
-    #[doc(hidden)]
     pub fn writable_format(&self) -> u32 {
         self.formats.stored.max(self.formats.cluster)
     }
 
     /// The format that a standby site must be able to read. Formats after 7 count only once the store has them.
-    #[doc(hidden)]
     pub fn used_format(&self) -> u32 {
         self.formats
             .stored
@@ -39,7 +36,6 @@ impl Broker {
 
     /// Records format 7 in a store that started empty, once every member can read it.
     /// The format then stays writable while a member is absent.
-    #[doc(hidden)]
     pub fn adopt_format_if_empty(&mut self) {
         if self.formats.was_empty && self.may_write(format::RELEASE_0_3) {
             self.note_format(format::RELEASE_0_3);

@@ -8,7 +8,6 @@ pub const AMQP_CONNECTION_PREFIX: &str = "ID:amqp-";
 
 /// The configured part of a broker's identity.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct Identity {
     /// The same on every node of a cluster.
     pub name: String,

@@ -5,7 +5,6 @@ use replicamq_proto::store::v1::Message;
 
 /// Tells apart the dead letters of a message that was copied to several queues or subscriptions,
 /// which all have the same message id.
-#[doc(hidden)]
 pub const DEAD_LETTER_COPY: &str = "dlqCopyId";
 
 /// `JMSCorrelationID`.

@@ -25,7 +25,6 @@ pub struct Malformed;
 
 /// One value. Java's types have the names that they have there.
 #[derive(Debug, Clone, PartialEq)]
-#[expect(missing_docs, reason = "each is what its name says")]
 pub enum Primitive<'a> {
     Null,
     Bool(bool),
@@ -61,7 +60,6 @@ impl<'a> Text<'a> {
     }
 
     /// Whether Java reads it as this ASCII text. Java accepts overlong encodings of a character.
-    #[doc(hidden)]
     pub fn is_in_java(self, ascii: &str) -> bool {
         let rest = ascii.bytes().try_fold(self.0, |rest, byte| {
             let (high, low) = (byte >> 6, 0x80 | byte & 0x3f);

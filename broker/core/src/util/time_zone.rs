@@ -5,7 +5,6 @@
 
 /// A parsed rule.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[doc(hidden)]
 pub struct TimeZone {
     rule: Box<str>,
     zone: tz::TimeZone,

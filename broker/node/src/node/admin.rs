@@ -13,7 +13,6 @@ use crate::event::{Effect, Now};
 
 impl Node {
     /// The broker, while this node serves clients.
-    #[doc(hidden)]
     #[must_use]
     pub fn broker(&self) -> Option<&Broker> {
         match &self.service {
@@ -23,13 +22,11 @@ impl Node {
     }
 
     /// Hands every committed entry to the store, which otherwise gets them in groups.
-    #[doc(hidden)]
     pub fn apply_committed(&mut self, effects: &mut Vec<Effect>) {
         self.flush(effects);
     }
 
     /// Begins an administrative request. Returns false, and no answer follows, unless commands are accepted.
-    #[doc(hidden)]
     pub fn request(
         &mut self,
         token: u64,
@@ -48,7 +45,6 @@ impl Node {
 
     /// The id of an open broker.
     #[must_use]
-    #[doc(hidden)]
     pub fn broker_id(&self) -> Option<&str> {
         match &self.service {
             Service::Open(open) => open.broker.broker_id(),
@@ -85,7 +81,6 @@ impl Node {
     }
 
     /// Like `operate`, and names the administrator in the history of the removed messages.
-    #[doc(hidden)]
     pub fn operate_as(
         &mut self,
         operator: Operator,
@@ -101,7 +96,6 @@ impl Node {
         true
     }
 
-    #[doc(hidden)]
     pub fn take_spans(&mut self, is_stalled: bool) -> Vec<replicamq_core::Span> {
         let mut spans = Vec::new();
         self.with_broker(|broker, _| spans = broker.take_spans(is_stalled));
@@ -118,7 +112,6 @@ impl Node {
     }
 
     /// The messages that an open broker has discarded, for every reason.
-    #[doc(hidden)]
     #[must_use]
     pub fn discarded(&self) -> &[replicamq_core::Discarded] {
         match &self.service {
@@ -128,7 +121,6 @@ impl Node {
     }
 
     /// The same, followed by the reasons that are not discards.
-    #[doc(hidden)]
     #[must_use]
     pub fn removed(&self) -> &[replicamq_core::Discarded] {
         match &self.service {
@@ -158,7 +150,6 @@ impl Node {
         self.pass_on(effects);
     }
 
-    #[doc(hidden)]
     pub fn take_election_cause(&mut self) -> Option<replicamq_quorum::Cause> {
         self.quorum.take_cause()
     }

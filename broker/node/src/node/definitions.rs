@@ -10,7 +10,6 @@ use crate::event::Effect;
 
 impl Node {
     /// The committed definitions in the store. `None` unless this node is master and has read them.
-    #[doc(hidden)]
     #[must_use]
     pub fn stored_definitions(&self) -> Option<&StoredDefinitions> {
         match &self.service {
@@ -21,7 +20,6 @@ impl Node {
     }
 
     /// Whether a new master has read its store, and waits for [`Node::enforce_definitions`].
-    #[doc(hidden)]
     #[must_use]
     pub fn awaits_definitions(&self) -> bool {
         matches!(self.service, Service::Booting { .. })
@@ -32,7 +30,6 @@ impl Node {
 
     /// Names the stored definitions for which the last [`Node::reconfigure`] is right, if any. Until the first call,
     /// the node serves only a store without definitions.
-    #[doc(hidden)]
     pub fn enforce_definitions(
         &mut self,
         enforced: Option<StoredDefinitions>,

@@ -7,20 +7,17 @@ use super::Node;
 
 impl Node {
     /// Blocks producers while a shortage is set.
-    #[doc(hidden)]
     pub fn set_disk_shortage(&mut self, shortage: Option<DiskShortage>) {
         self.disk_shortage = shortage;
         self.with_broker(|broker, _| broker.set_disk_shortage(shortage));
     }
 
     /// Whether this node's own disk is short of space, which limits a log that has no store.
-    #[doc(hidden)]
     pub fn set_short_of_space(&mut self, is_short: bool) {
         self.quorum.set_short_of_space(is_short);
     }
 
     /// See [`replicamq_quorum::Quorum::set_store_condition`].
-    #[doc(hidden)]
     pub fn set_store_condition(&mut self, condition: StoreCondition) {
         self.quorum.set_store_condition(condition);
     }

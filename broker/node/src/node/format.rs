@@ -8,14 +8,12 @@ use super::{Node, Service};
 impl Node {
     /// Sets the newest keyspace format that every member of the cluster can read. Until the first
     /// call, all members are assumed to run this release.
-    #[doc(hidden)]
     pub fn set_cluster_format(&mut self, format: u32) {
         self.cluster_format = Some(format);
         self.apply_cluster_format();
     }
 
     /// The newest keyspace format whose records may be written; 0 unless this node serves clients.
-    #[doc(hidden)]
     #[must_use]
     pub fn writable_format(&self) -> u32 {
         match &self.service {

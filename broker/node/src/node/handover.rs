@@ -37,7 +37,6 @@ pub struct Drained {
     pub unfinished: Unfinished,
 }
 
-#[doc(hidden)]
 impl Node {
     /// Like [`Node::transfer`], but first drains the consumers for up to `drain_ms`.
     pub fn drain_and_transfer(

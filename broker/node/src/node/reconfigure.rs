@@ -8,20 +8,17 @@ use crate::event::{Effect, Now};
 
 impl Node {
     /// The quotas of this and every later mastership.
-    #[doc(hidden)]
     pub fn quotas(&self) -> &Quotas {
         &self.config.limits.quotas
     }
 
     /// An open broker gets them with the next [`Self::reconfigure`].
-    #[doc(hidden)]
     pub fn set_quotas(&mut self, quotas: Quotas) {
         self.config.limits.quotas = quotas;
     }
 
     /// Applies to the open broker, as soon as the lease is held, and to every later mastership.
     /// Subscriptions and producers that lose their right are closed.
-    #[doc(hidden)]
     pub fn reconfigure(
         &mut self,
         policies: Policies,

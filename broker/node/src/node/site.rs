@@ -22,7 +22,6 @@ use super::{Node, Service};
 use crate::event::{Effect, Now, SiteEffect};
 
 /// The name under which the log is read for the other site. It is not a valid node name.
-#[doc(hidden)]
 pub const SITE_READER: &str = "(other site)";
 
 /// The interval at which a node without a broker reads the site's role or the definitions from its store.
@@ -87,7 +86,6 @@ impl SiteHost {
     }
 }
 
-#[doc(hidden)]
 impl Node {
     /// Call this before the first step. `seed` must be random for each node and each start.
     pub fn configure_site(&mut self, config: Config, seed: u64) {

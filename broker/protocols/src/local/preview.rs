@@ -34,7 +34,6 @@ pub struct Preview {
 
 impl Preview {
     /// Converts the chunks of a stored body to its content. `None` if the body can only be decoded as a whole.
-    #[doc(hidden)]
     pub fn transcoder(message: &Message) -> Option<Transcoder> {
         for_bytes(message).map(|(conversion, _)| Transcoder::new(conversion))
     }

@@ -237,7 +237,6 @@ impl Client {
 
     /// Sets the prefetch of a topic consumer, which makes ActiveMQ try to dispatch to it. A durable subscription without
     /// loaded messages reads another page from the store.
-    #[doc(hidden)]
     pub fn set_topic_prefetch(
         &mut self,
         id: &ConsumerId,

@@ -34,34 +34,26 @@ pub struct SessionConfig {
     /// Whose behaviour applies where ReplicaMQ and ActiveMQ differ.
     pub compatibility: Compatibility,
     /// Whether a sender's own `JMSXUserID` is passed on. It must be off where consumers take that for a verified name.
-    #[doc(hidden)]
     pub keeps_user_id: bool,
     /// Clients of these protocols are disconnected without an answer.
-    #[doc(hidden)]
     pub disabled_protocols: Vec<Protocol>,
     /// Whether STOMP heartbeats are negotiated and the MQTT keep-alive is enforced.
-    #[doc(hidden)]
     pub monitors_inactivity: bool,
     /// Bounds the bodies that are decompressed for a consumer.
-    #[doc(hidden)]
     pub inflate_limit: InflateLimit,
     /// A random odd number that keeps this broker's handles apart from those of other brokers and earlier runs.
-    #[doc(hidden)]
     pub handle_salt: u64,
     /// What only STOMP has.
     pub stomp: stomp::Settings,
     /// What only OpenWire has.
     pub openwire: OpenWireSettings,
     /// AMQP's settings.
-    #[doc(hidden)]
     pub amqp: AmqpSettings,
     /// MQTT's settings.
-    #[doc(hidden)]
     pub mqtt: MqttSettings,
 }
 
 /// Settings and limits of AMQP sessions.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AmqpSettings {
     /// The largest message that a client may send, over all of its transfer frames.
@@ -86,7 +78,6 @@ impl Default for AmqpSettings {
 }
 
 /// Settings and limits of MQTT sessions.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MqttSettings {
     /// The largest packet that a client may send.
@@ -137,10 +128,8 @@ pub struct OpenWireSettings {
     /// detect an unresponsive broker quickly. Their own silence is still judged by `inactivity_ms`.
     pub failover_inactivity_ms: Option<u64>,
     /// The inactivity duration that the dialing end of a bridge offers, if its address sets one.
-    #[doc(hidden)]
     pub bridge_inactivity_ms: Option<u64>,
     /// If set, the dialing end of a bridge closes before any login unless the remote broker has this id.
-    #[doc(hidden)]
     pub expected_broker_id: Option<String>,
 }
 

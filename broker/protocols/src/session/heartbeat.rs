@@ -1,7 +1,6 @@
 //! Signs of life in both directions, without a clock.
 
 /// The earliest of some deadlines. Sessions compute it twice for each message, and `flatten().min()` is much slower.
-#[doc(hidden)]
 #[inline]
 pub fn earliest<const N: usize>(times_ms: [Option<u64>; N]) -> Option<u64> {
     let earlier = |first: Option<u64>, next: &Option<u64>| match (first, *next) {

@@ -52,19 +52,15 @@ pub enum Denied {
         user: String,
     },
     /// The password is a token that was not accepted.
-    #[doc(hidden)]
     #[error("{0}")]
     Token(&'static str),
     /// Like `Unknown`, with the names of the broker's sources of passwords.
-    #[doc(hidden)]
     #[error("the user {user:?} or the password is wrong: check the {sources} of this broker")]
     UnknownTo { user: String, sources: String },
     /// The rate limit applies. Holds the seconds until the next attempt.
-    #[doc(hidden)]
     #[error("too many failed logins: try again in {0} s")]
     Throttled(u64),
     /// The credentials could not be checked.
-    #[doc(hidden)]
     #[error("{0}")]
     Unavailable(String),
 }

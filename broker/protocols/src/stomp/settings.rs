@@ -12,7 +12,6 @@ pub struct Settings {
     /// a client gets its own wish where that is slower.
     pub heart_beat: HeartBeat,
     /// Stands in for the `heart-beat` header of a client that sends none.
-    #[doc(hidden)]
     pub default_heart_beat: HeartBeat,
     /// A client that was silent for so many hundredths of the interval of its signs of life counts as
     /// gone; at least 100.

@@ -164,7 +164,6 @@ pub async fn transfer(
 }
 
 /// Waits for the master's drain. `None` if the node or its master runs a release without this call.
-#[doc(hidden)]
 pub async fn hand_over(
     access: &Access,
     request: HandOverRequest,

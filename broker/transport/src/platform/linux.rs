@@ -78,7 +78,6 @@ impl Alarm {
     }
 
     /// Polls [`Self::rings`].
-    #[doc(hidden)]
     pub fn poll_rings(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         loop {
             let mut ready = ready!(self.0.poll_read_ready(context))?;

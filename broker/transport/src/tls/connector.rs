@@ -60,7 +60,6 @@ impl Trust {
     }
 
     /// Like [`Self::config`], where some of the files are Java key stores.
-    #[doc(hidden)]
     pub fn config_with(&self, stores: &KeyStores) -> anyhow::Result<Arc<ClientConfig>> {
         let builder = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
             .with_safe_default_protocol_versions()

@@ -146,7 +146,6 @@ impl Acceptor {
         Self::with_offer(files, Offer::default())
     }
 
-    #[doc(hidden)]
     pub fn with_offer(files: &Tls, offer: Offer) -> Result<Self, Unusable> {
         let files = files.clone();
         let authorities = files.clients.as_ref().map(|clients| &clients.ca);

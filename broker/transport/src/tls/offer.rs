@@ -11,7 +11,6 @@ use tokio_rustls::rustls::version::{TLS12, TLS13};
 use tokio_rustls::rustls::{ConfigBuilder, DEFAULT_VERSIONS, ServerConfig, WantsVerifier};
 
 /// `None` offers everything that is supported. At least one of the suites must belong to the version.
-#[doc(hidden)]
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Offer {
     pub version: Option<TlsVersion>,
@@ -71,7 +70,6 @@ impl Offer {
 }
 
 /// Warnings about lists of cipher suites that have none for the broker's key or for an enabled TLS version.
-#[doc(hidden)]
 #[must_use]
 pub fn check_cipher_suites(config: &Config) -> Vec<String> {
     let warnings = config.clients.iter().filter_map(|port| {

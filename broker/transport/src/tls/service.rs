@@ -41,7 +41,6 @@ pub fn ldap_config(
 }
 
 /// The certificates in the PEM file `ca`, or else the system's CAs.
-#[doc(hidden)]
 pub fn authorities(ca: Option<&Path>) -> anyhow::Result<Vec<CertificateDer<'static>>> {
     match ca {
         Some(path) => Ok(Pem::read(Role::Authorities, path)?.certificates()?),

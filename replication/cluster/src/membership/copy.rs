@@ -70,7 +70,6 @@ impl Registration {
 
 impl Membership {
     /// Publishes the state of this node's data, at once if it has changed.
-    #[doc(hidden)]
     pub fn advertise_copy(&self, quorum: &Quorum, has_corrupt_tables: bool) {
         let state = if !quorum.has_intact_log() {
             CopyState::OutOfSync

@@ -34,7 +34,6 @@ pub struct KeeperAccess {
     /// What the nodes use.
     pub password: Option<String>,
     /// TLS and SASL.
-    #[doc(hidden)]
     pub security: KeeperSecurity,
     /// How long to wait for an answer.
     pub timeout: Duration,
@@ -129,11 +128,9 @@ pub enum OperateError {
         needed: usize,
     },
     /// The cluster cannot be resized as requested.
-    #[doc(hidden)]
     #[error("{0}")]
     Resize(String),
     /// The loss cannot be accepted while the nodes run.
-    #[doc(hidden)]
     #[error("{0}")]
     Loss(String),
     /// Somebody else was faster.
@@ -187,10 +184,8 @@ pub struct ClusterView {
     /// In the order of their names.
     pub places: Vec<Place>,
     /// Set once the cluster has been resized.
-    #[doc(hidden)]
     pub resizing: Option<Resizing>,
     /// The newest keyspace format of each running node that advertises one.
-    #[doc(hidden)]
     pub keyspace_formats: BTreeMap<NodeId, u32>,
 }
 
@@ -419,7 +414,6 @@ impl Operator {
     }
 
     /// Like [`Self::adopt`], and records the end of the log for later surveys.
-    #[doc(hidden)]
     pub async fn adopt_at(
         &self,
         node: &NodeId,

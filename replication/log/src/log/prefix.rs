@@ -165,7 +165,6 @@ fn remainder(
 }
 
 /// Whether a start that verifies this log could remove damage from it without losing an entry after `stored`.
-#[doc(hidden)]
 pub fn has_damaged_prefix(options: &LogOptions, stored: &Floor) -> bool {
     matches!(DamagedPrefix::find(options, stored), Ok(Some(_)))
 }

@@ -9,19 +9,16 @@ use crate::{DiskError, OpenError, files};
 
 impl Log {
     /// Changes how much of the log is kept for replicas that catch up.
-    #[doc(hidden)]
     pub fn set_retention_bytes(&mut self, bytes: u64) {
         self.options.retention.bytes = bytes;
     }
 
     /// While space is short, the log keeps no spare file and starts smaller segments.
-    #[doc(hidden)]
     pub fn set_short_of_space(&mut self, is_short: bool) -> Result<(), DiskError> {
         self.spares.set_short_of_space(is_short)
     }
 
     /// The size of these entries in the log, if they do not fit into the active segment.
-    #[doc(hidden)]
     pub fn overflow_bytes(&self, entries: &[Entry]) -> Option<u64> {
         let sizes = entries.iter().map(|entry| entry.batch.len());
         let bytes: u64 = sizes.map(record::record_bytes).sum();
@@ -30,7 +27,6 @@ impl Log {
 }
 
 /// Removes the spare files of a closed log, and the segments that end at or before `applied`.
-#[doc(hidden)]
 pub fn drop_applied(options: &LogOptions, applied: Sequence) -> Result<(), OpenError> {
     let disk = &*options.disk;
     Spares::discard(options)?;

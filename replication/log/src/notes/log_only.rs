@@ -41,7 +41,6 @@ struct VoterCopy {
     set: Option<VoterSet>,
 }
 
-#[doc(hidden)]
 impl Notes {
     /// Whether the store is recorded as damaged, and the log as intact.
     pub fn is_log_only(&self) -> bool {
@@ -137,7 +136,6 @@ impl Notes {
     }
 
     /// The first sequence and the end of the log, if it qualifies for a start without the store. Changes nothing.
-    #[doc(hidden)]
     pub fn preview_log_only(
         &self,
         options: &LogOptions,
@@ -211,7 +209,6 @@ impl Notes {
 
 impl Index {
     /// The voter sets among the entries after `after`, oldest first.
-    #[doc(hidden)]
     pub fn voter_sets(&self, mut after: Sequence) -> Result<Vec<VoterSet>, LogError> {
         let (mut sets, mut cursor) = (Vec::new(), None);
         loop {

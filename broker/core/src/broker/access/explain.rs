@@ -19,7 +19,6 @@ use crate::policy::permission::{Right, Rights, Scope};
 impl Broker {
     /// Fails if `text` is not one address. A creation is judged as if the destination did not exist, and a deletion
     /// as if it did.
-    #[doc(hidden)]
     pub fn explain(
         &self,
         principal: &Arc<Principal>,

@@ -33,7 +33,6 @@ impl Broker {
     }
 
     /// The status of one destination.
-    #[doc(hidden)]
     pub fn destination(&self, destination: &Destination) -> Result<DestinationStatus, Failure> {
         let target = self.existing(destination)?;
         let mut status = self.statuses(&[target]).remove(0);
@@ -42,7 +41,6 @@ impl Broker {
     }
 
     /// The further numbers of a destination.
-    #[doc(hidden)]
     pub fn destination_details(&self, status: &DestinationStatus) -> DestinationDetails {
         let target = self.named_target(status.kind, &status.name);
         target
@@ -145,7 +143,6 @@ impl Broker {
     }
 
     /// The further numbers of a durable subscription.
-    #[doc(hidden)]
     pub fn durable_details(&self, status: &DurableStatus) -> DurableDetails {
         let name = (status.client_id.clone(), status.name.clone());
         let Some(key) = self.durables.by_name.get(&name).copied() else {
@@ -170,7 +167,6 @@ impl Broker {
     }
 
     /// Sums over all destinations and connections. It reads a few numbers of each.
-    #[doc(hidden)]
     pub fn totals(&self) -> Totals {
         let limits = &self.limits;
         let memory_bytes_max = limits
@@ -214,7 +210,6 @@ impl Broker {
     }
 
     /// The epoch in which this broker serves.
-    #[doc(hidden)]
     pub fn epoch(&self) -> u64 {
         self.epoch
     }

@@ -79,7 +79,6 @@ impl Broker {
     }
 
     /// Like `operate`, and names the administrator in the history of the removed messages.
-    #[doc(hidden)]
     pub fn operate_as(
         &mut self,
         operator: Operator,

@@ -42,7 +42,6 @@ enum Step {
 
 impl Broker {
     /// Begins an administrative request. [`Effect::Answered`] with the same token follows exactly once.
-    #[doc(hidden)]
     pub fn request(
         &mut self,
         token: u64,

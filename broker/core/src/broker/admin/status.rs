@@ -50,7 +50,6 @@ pub struct DestinationStatus {
 }
 
 /// A destination whose counters start at its last reset.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq)]
 pub struct ManagedDestination {
     pub status: DestinationStatus,

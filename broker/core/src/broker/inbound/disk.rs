@@ -15,7 +15,6 @@ use crate::state::transaction::{Target, Transaction};
 impl Broker {
     /// Blocks sends that would be stored while a shortage is set. Blocked producers continue with the
     /// next tick after it is cleared.
-    #[doc(hidden)]
     pub fn set_disk_shortage(&mut self, shortage: Option<DiskShortage>) {
         self.flow.disk_shortage = shortage;
         if shortage.is_none() {

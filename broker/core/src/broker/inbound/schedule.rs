@@ -208,7 +208,6 @@ impl Broker {
     }
 
     /// Whether a scheduled message may be due by this time.
-    #[doc(hidden)]
     pub fn has_job_due(&self, unix_ms: u64) -> bool {
         self.agenda.has_due(unix_ms)
     }

@@ -17,7 +17,6 @@ use crate::util::slab::Key;
 
 impl Broker {
     /// The numbers of sessions, subscriptions and retained messages.
-    #[doc(hidden)]
     pub fn mqtt_totals(&self) -> Totals {
         let mqtt = &self.mqtt;
         Totals {
@@ -30,7 +29,6 @@ impl Broker {
     }
 
     /// The sessions in the order of their client ids, after `last`.
-    #[doc(hidden)]
     pub fn mqtt_sessions(&self, last: Option<&str>) -> impl Iterator<Item = SessionStatus> {
         let range = (last.map_or(Unbounded, Excluded), Unbounded);
         let keys = self.mqtt.by_client_id.range::<str, _>(range);
@@ -38,7 +36,6 @@ impl Broker {
     }
 
     /// The filters of one session; none if it does not exist.
-    #[doc(hidden)]
     pub fn mqtt_filters(&self, client_id: &str) -> Vec<Filter> {
         let session = self.mqtt.by_client_id.get(client_id).into_iter();
         let all = session.flat_map(|key| self.mqtt.sessions[*key].subscriptions.values());
@@ -73,7 +70,6 @@ impl Broker {
     }
 
     /// The retained messages in the order of their topic names, after `last`.
-    #[doc(hidden)]
     pub fn retained_messages(
         &self,
         last: Option<&str>,

@@ -21,7 +21,6 @@ const BLOCKED_SHOWN_MAX: usize = 20;
 
 impl Broker {
     /// This broker's bridges and peers.
-    #[doc(hidden)]
     pub fn network_status(&self) -> NetworkStatus {
         let network = &self.network;
         let peers = network.peers_by_id.values().copied();

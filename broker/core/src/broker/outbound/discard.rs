@@ -16,13 +16,11 @@ use crate::state::transaction::{Prepared, Target};
 
 impl Broker {
     /// The messages that this broker has discarded, for every reason.
-    #[doc(hidden)]
     pub fn discarded(&self) -> &[Discarded] {
         self.discards.discarded()
     }
 
     /// The same, followed by the reasons that are not discards.
-    #[doc(hidden)]
     pub fn removed(&self) -> &[Discarded] {
         self.discards.all()
     }

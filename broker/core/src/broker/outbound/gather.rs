@@ -102,7 +102,6 @@ impl Broker {
     }
 
     /// Keeps the first consumer that reconnects from prefetching a whole recovered backlog.
-    #[doc(hidden)]
     pub fn spread_backlogs(&mut self) {
         let queues = self.queues_by_name.keys().copied();
         self.dispatcher.spreading.waiting =
@@ -133,7 +132,6 @@ impl Broker {
     }
 
     /// After [`DrainStep::Off`], the next tick resumes dispatching.
-    #[doc(hidden)]
     pub fn set_drain_step(&mut self, step: DrainStep) {
         if self.clients.drain.step == step {
             return;
@@ -153,14 +151,12 @@ impl Broker {
     }
 
     /// Whether [`DrainStep::Stopped`] has left watermarks that did not fit into one batch.
-    #[doc(hidden)]
     #[must_use]
     pub fn has_watermarks_to_lower(&self) -> bool {
         !self.clients.drain.unlowered.is_empty()
     }
 
     /// Lowers as many of those as fit into a batch. The caller takes the previous batch first.
-    #[doc(hidden)]
     pub fn lower_next_watermarks(&mut self) {
         let all = &mut self.clients.drain.unlowered;
         let keys = all.split_off(all.len().saturating_sub(LOWERED_MAX));
@@ -179,13 +175,11 @@ impl Broker {
         }
     }
 
-    #[doc(hidden)]
     #[must_use]
     pub fn unfinished(&self) -> Unfinished {
         self.clients.unfinished(&self.transactions)
     }
 
-    #[doc(hidden)]
     pub fn connection_ids(&self) -> impl Iterator<Item = ConnectionId> {
         self.clients.by_id.keys().copied()
     }

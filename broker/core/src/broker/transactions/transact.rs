@@ -266,12 +266,10 @@ impl Broker {
 
     /// Whether a large commit needs more calls of [`Self::continue_commit`]. [`Self::take_batch`] would do the rest
     /// in one step.
-    #[doc(hidden)]
     pub fn is_committing(&self) -> bool {
         self.staging.settling.is_some()
     }
 
-    #[doc(hidden)]
     pub fn continue_commit(&mut self, effects: &mut Vec<Effect>) {
         self.settle_committed(SETTLED_PER_STEP);
         if let Some(mut done) = self.staging.settling.take_if(|it| it.left.len() == 0) {

@@ -10,7 +10,6 @@ const SHORT_TEXT_BYTES: usize = 8_191;
 /// Appends values to a map body. The caller writes as many entries or items as it announced, and a
 /// [`name`](Self::name) before each value of a map.
 #[derive(Debug)]
-#[doc(hidden)]
 pub struct PrimitiveWriter(Vec<u8>);
 
 impl PrimitiveWriter {

@@ -39,21 +39,18 @@ pub enum Fault {
         name: String,
     },
     /// This broker does not allow a network bridge.
-    #[doc(hidden)]
     #[error("this broker refused the bridge: {reason}")]
     BridgeRefused {
         /// The refusal.
         reason: String,
     },
     /// The broker at the other end of a network bridge reported an error.
-    #[doc(hidden)]
     #[error("the remote broker refused the bridge: {reason}")]
     RemoteBroker {
         /// Its text.
         reason: String,
     },
     /// The handshake of a network bridge was not completed.
-    #[doc(hidden)]
     #[error("the remote end did not complete the bridge's handshake within {limit_ms} ms")]
     BridgeTimeout {
         /// Since the connection was made.
@@ -83,7 +80,6 @@ pub enum Fault {
     )]
     TooLarge(#[from] TooLarge),
     /// The broker closed the socket so that the client reconnects.
-    #[doc(hidden)]
     #[error(
         "a transacted consumer kept acknowledging stale copies of messages; the client drops them when it reconnects"
     )]

@@ -117,13 +117,11 @@ fn plan(members: &[(NodeId, Holding)], size: usize) -> Result<LossPlan, String> 
 
 impl Operator {
     /// Records which empty nodes may vote, unless `dry_run` is set. The nodes act on the record by themselves.
-    #[doc(hidden)]
     pub async fn accept_loss(&self, dry_run: bool) -> Result<LossPlan, OperateError> {
         self.accept_loss_of(&[], dry_run).await
     }
 
     /// Like [`Self::accept_loss`], without waiting for the stopped members in `lost`.
-    #[doc(hidden)]
     pub async fn accept_loss_of(
         &self,
         lost: &[NodeId],

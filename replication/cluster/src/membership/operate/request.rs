@@ -16,7 +16,6 @@ const VOTERS_MAX: usize = 9;
 const KEYSPACE_FORMAT_MIN: u32 = 6;
 
 /// A change of the voting members.
-#[doc(hidden)]
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {
     /// Also cancels the removal of that node.
@@ -37,7 +36,6 @@ fn refused<T>(reason: String) -> Result<T, OperateError> {
 
 impl ClusterView {
     /// The record that requests `change`, or the reason against it. Repeating a pending request changes nothing.
-    #[doc(hidden)]
     pub fn plan(&self, change: &Change) -> Result<Resizing, OperateError> {
         let nodes = self.places.iter().map(|place| place.node.clone());
         let now = self.resizing.clone();
@@ -147,7 +145,6 @@ fn check_names(wanted: &Resizing) -> Result<(), OperateError> {
 
 impl Operator {
     /// The master's protection that the node being added lacks. The master holds the addition back until it has it.
-    #[doc(hidden)]
     pub async fn missing_protection(&self) -> Result<Option<&'static str>, OperateError> {
         let places: Places = self.read(&self.paths.nodes).await?;
         let Some(applicant) = places.applicant() else {
@@ -167,7 +164,6 @@ impl Operator {
     }
 
     /// Records the request, and registers a new node so that it can start. With `dry_run` it only checks.
-    #[doc(hidden)]
     pub async fn request(&self, change: &Change, dry_run: bool) -> Result<Resizing, OperateError> {
         let (client, paths) = (&self.client, &self.paths);
         self.during(client.sync(&paths.root)).await?;

@@ -120,7 +120,6 @@ fn complete(
 
 impl Operator {
     /// Lists every voting member. Fails if `lost` names a stranger, or a running node that has data.
-    #[doc(hidden)]
     pub async fn survey(&self, lost: &[NodeId]) -> Result<Survey, OperateError> {
         let view = self.view().await?;
         let voters = view.resizing.as_ref().map(|record| &record.voters.nodes);

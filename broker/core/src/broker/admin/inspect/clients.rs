@@ -18,7 +18,6 @@ const EXAMINED_PER_RESULT: usize = 10;
 
 impl Broker {
     /// Up to `most` connections, in the order of their ids.
-    #[doc(hidden)]
     pub fn connections_after(
         &self,
         last: Option<ConnectionId>,
@@ -48,7 +47,6 @@ impl Broker {
     }
 
     /// Up to `most` consumers. Fails if the filter names something that does not exist.
-    #[doc(hidden)]
     pub fn consumers_after(
         &self,
         filter: &ConsumerFilter,

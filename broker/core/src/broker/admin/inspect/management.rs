@@ -37,14 +37,12 @@ impl Broker {
     }
 
     /// One destination with its statistics.
-    #[doc(hidden)]
     pub fn managed_destination(&self, name: &ManagedName) -> Result<ManagedDestination, Failure> {
         let target = self.managed(name)?;
         Ok(self.with_statistics(target, self.statuses(&[target]).remove(0)))
     }
 
     /// Up to `most` destinations of the same kind as `last` whose names follow its name.
-    #[doc(hidden)]
     pub fn managed_destinations_after(
         &self,
         last: &ManagedName,
@@ -122,7 +120,6 @@ impl Broker {
     }
 
     /// The names of a queue's message groups, each with the id of its consumer.
-    #[doc(hidden)]
     pub fn message_groups(&self, queue: &ManagedName) -> Result<Vec<(String, String)>, Failure> {
         let Target::Queue(key) = self.managed(queue)? else {
             return Ok(Vec::new());
@@ -134,7 +131,6 @@ impl Broker {
     }
 
     /// The statistics of the whole broker.
-    #[doc(hidden)]
     pub fn broker_statistics(&self) -> BrokerStatistics {
         let baseline = self.traffic.usage.rare().baseline;
         BrokerStatistics {
@@ -215,7 +211,6 @@ impl Broker {
     }
 
     /// The registered producers of the connections after `last`, until there are at least `count`.
-    #[doc(hidden)]
     pub fn producers_after(&self, last: Option<ConnectionId>, count: usize) -> Vec<ProducerStatus> {
         let mut found = Vec::new();
         for (id, key) in self

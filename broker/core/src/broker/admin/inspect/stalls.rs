@@ -26,7 +26,6 @@ fn settled_while_holding(consumer: &Subscription) -> Option<u64> {
 
 impl Broker {
     /// The reasons why a destination's messages are held up; empty if there are none.
-    #[doc(hidden)]
     pub fn stalls(&self, destination: &Destination) -> Result<Vec<Stall>, Failure> {
         let target = self.existing(destination)?;
         let mut stalls = Vec::from_iter(self.producer_stall(target));

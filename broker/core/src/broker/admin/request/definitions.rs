@@ -10,20 +10,17 @@ use crate::keyspace::format;
 
 impl Broker {
     /// The last committed version of the definitions.
-    #[doc(hidden)]
     pub fn definitions(&self) -> &StoredDefinitions {
         self.admin.definitions.as_of(self.outbox.committed())
     }
 
     /// The committed versions that are kept, newest first.
-    #[doc(hidden)]
     pub fn definitions_history(&self) -> impl Iterator<Item = (&u64, &Revision)> {
         let revisions = &self.admin.definitions.revisions;
         revisions.range(..=self.definitions().version).rev()
     }
 
     /// Whether every member of the cluster can read stored definitions.
-    #[doc(hidden)]
     pub fn may_store_definitions(&self) -> bool {
         self.may_write(format::RELEASE_0_3)
     }

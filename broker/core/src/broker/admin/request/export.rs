@@ -39,7 +39,6 @@ pub(super) fn unknown_kind() -> Failure {
 
 impl Broker {
     /// The queues and durable subscriptions, or the MQTT sessions, that follow `after`.
-    #[doc(hidden)]
     pub fn export_targets(&self, after: Option<&wire::Target>) -> ListTargetsResponse {
         let last_durable = after.filter(|last| last.kind() == TargetKind::Durable);
         let queues = self.visible_queues().after(after.map(|last| &*last.name));

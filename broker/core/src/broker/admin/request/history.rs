@@ -30,7 +30,6 @@ const REPLAYED_BYTES_MAX: usize = 24 << 20;
 
 impl Broker {
     /// The next queue by name that has messages, or the last of many empty ones.
-    #[doc(hidden)]
     pub fn next_queue_to_search(&self, last: &str) -> Option<String> {
         let mut rest = self.queues_by_name.after(Some(last)).zip(0..);
         rest.find_map(|((name, key), skipped)| {
@@ -39,7 +38,6 @@ impl Broker {
     }
 
     /// The same for durable subscriptions, by client id and name.
-    #[doc(hidden)]
     pub fn next_durable_to_search(&self, last: (String, String)) -> Option<(String, String)> {
         let has_messages = |key| {
             self.durable_feeds(key)
@@ -57,14 +55,12 @@ impl Broker {
     }
 
     /// What history has of a purge or a deletion that has begun.
-    #[doc(hidden)]
     pub fn restorable_of(&self, operation: u64) -> Restorable {
         self.history.restorable(operation)
     }
 
     /// Predicts that for the queue `name`, or with a client id for the durable subscription. `selected` is the number
     /// of messages, unless they are all to go.
-    #[doc(hidden)]
     pub fn predict_restorable(
         &self,
         (client_id, name): (Option<String>, String),

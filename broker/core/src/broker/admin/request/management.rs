@@ -82,7 +82,6 @@ impl Broker {
     }
 
     /// Those of `numbers` that consumers hold, in one part of the durable subscription with this client id and name.
-    #[doc(hidden)]
     pub fn durable_in_flight(
         &self,
         name: &(String, String),

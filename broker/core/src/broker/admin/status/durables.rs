@@ -91,7 +91,6 @@ impl Broker {
     }
 
     /// Some offline subscriptions that nobody has resumed, each of which keeps a quarter of what its topic may store.
-    #[doc(hidden)]
     pub fn abandoned_durables(&self) -> Vec<DurableStatus> {
         let is_abandoned = |key: &Key<Feed>| {
             let feed = &self.feeds[*key];

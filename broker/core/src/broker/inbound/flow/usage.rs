@@ -69,7 +69,6 @@ impl Broker {
     }
 
     /// The policy and the limits of a destination.
-    #[doc(hidden)]
     pub fn effective(&self, destination: &Destination) -> Result<Effective, Failure> {
         let target = self.existing(destination)?;
         let policy = self.policy_of(target).clone();
