@@ -9,7 +9,7 @@
   </parent>
   <groupId>replicamq</groupId>
   <artifactId>shop</artifactId>
-  <version>0.5.0</version>
+  <version>0.6.0</version>
 
   <dependencies>
     <dependency>
@@ -38,7 +38,7 @@
     <dependency>
       <groupId>replicamq</groupId>
       <artifactId>replicamq-junit</artifactId>
-      <version>0.5.0</version>
+      <version>0.6.0</version>
       <scope>test</scope>
     </dependency>
   </dependencies>

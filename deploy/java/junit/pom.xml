@@ -3,7 +3,7 @@
   <modelVersion>4.0.0</modelVersion>
   <groupId>replicamq</groupId>
   <artifactId>replicamq-junit</artifactId>
-  <version>0.5.0</version>
+  <version>0.6.0</version>
 
   <properties>
     <maven.compiler.release>11</maven.compiler.release>
