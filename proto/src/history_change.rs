@@ -17,12 +17,9 @@ impl ChangeHistoryResponse {
 
     /// Adds the counts of the following step, and takes its `next`.
     pub fn add_step(&mut self, step: Self) {
-        // Release 0.4.0 reports no outcomes.
-        let count = self.count.saturating_add(step.count);
         for outcome in &step.outcomes {
             self.record(&outcome.reason, outcome.count);
         }
-        self.count = count;
         self.replayed_before = self.replayed_before.saturating_add(step.replayed_before);
         self.without_body = self.without_body.saturating_add(step.without_body);
         self.trimmed = self.trimmed.saturating_add(step.trimmed);

@@ -1,5 +1,5 @@
 //! The contracts: what crosses a process boundary or stays on disk, as
-//! generated from the `.proto` files beside this crate. No logic lives here.
+//! generated from the `.proto` files beside this crate. No broker rules live here.
 
 #[cfg(feature = "json")]
 mod base64_text;
@@ -10,6 +10,8 @@ mod history_change;
 pub mod reported;
 #[cfg(feature = "grpc")]
 mod site_status;
+#[cfg(feature = "grpc")]
+pub mod steps;
 #[cfg(feature = "grpc")]
 mod unary;
 

@@ -1,5 +1,6 @@
 //! The broker as a library: its lifecycle, its in-process client, and clusters of embedded nodes.
 
+mod admin;
 mod client;
 mod cluster;
 mod flow;

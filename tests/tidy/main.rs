@@ -15,7 +15,7 @@ use workspace::{Dependency, Package, packages};
 /// Who may depend on whom: ours, then the few outside crates that make a
 /// crate impure. What is not named here is not imported.
 const MAY_DEPEND: &[(&str, &[&str], &[&str])] = &[
-    ("proto", &[], &["prost", "tonic", "tonic-prost"]),
+    ("proto", &[], &["prost", "rand", "tonic", "tonic-prost"]),
     ("quorum", &[], &[]),
     ("panics", &[], &["tracing"]),
     ("log", &["quorum"], &["rustix"]),

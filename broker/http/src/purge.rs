@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use replicamq::host::AdminHandle;
 use replicamq_proto::admin::v1::{PurgeDurableRequest, PurgeDurableResponse};
+use replicamq_proto::steps::Steps;
 use replicamq_transport::clock;
 
 use crate::error::HttpError;
@@ -14,33 +15,23 @@ const PURGE_TIME: Duration = Duration::from_secs(45);
 /// Returns the sums, with `next` set if the time ran out.
 pub(crate) async fn durable(
     admin: &AdminHandle,
-    mut request: PurgeDurableRequest,
+    request: PurgeDurableRequest,
 ) -> Result<PurgeDurableResponse, HttpError> {
     let deadline = clock::now() + PURGE_TIME;
-    if request.operation == 0 {
-        request.operation = rand::random_range(1..1 << 53);
+    let mut steps = Steps::new(request);
+    let outcome = steps.run(
+        |step| admin.purge_durable(step),
+        |_| clock::now() < deadline,
+    );
+    let Err(mut error) = outcome.await.map_err(HttpError::from) else {
+        return Ok(steps.total);
+    };
+    let deleted = steps.total.count;
+    if deleted > 0 && !steps.request.dry_run {
+        error.message = format!(
+            "{}; at least {deleted} messages were deleted",
+            error.message
+        );
     }
-    let mut total = PurgeDurableResponse::default();
-    loop {
-        let step = admin
-            .purge_durable(request.clone())
-            .await
-            .map_err(|error| {
-                let mut error = HttpError::from(error);
-                if total.count > 0 && !request.dry_run {
-                    error.message = format!(
-                        "{}; at least {} messages were deleted",
-                        error.message, total.count
-                    );
-                }
-                error
-            })?;
-        total.count += step.count;
-        total.in_flight += step.in_flight;
-        if step.next.is_empty() || clock::now() >= deadline {
-            total.next = step.next;
-            return Ok(total);
-        }
-        request.from = step.next;
-    }
+    Err(error)
 }

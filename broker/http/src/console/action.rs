@@ -3,6 +3,7 @@
 use axum::http::StatusCode;
 use replicamq::host::AdminError;
 use replicamq_proto::admin::v1 as wire;
+use replicamq_proto::steps::new_operation_number;
 
 use super::bulk::Progress;
 use super::history::undo;
@@ -124,7 +125,7 @@ async fn create_durable(cx: &Context, form: &Params) -> Result<String, AdminErro
 
 /// Deletes a queue or a durable subscription.
 async fn delete(cx: &Context, is_durable: bool) -> Result<Outcome, HttpError> {
-    let (name, operation) = (cx.here.get("name"), undo::new_operation());
+    let (name, operation) = (cx.here.get("name"), new_operation_number());
     let (kind, queue, action) = if is_durable {
         (
             "subscription",

@@ -2,6 +2,7 @@
 
 use askama::Template;
 use replicamq_proto::admin::v1 as wire;
+use replicamq_proto::steps::new_operation_number;
 
 use super::history::undo;
 use super::link::Link;
@@ -85,6 +86,6 @@ fn purge_request(cx: &Context, dry_run: bool) -> wire::PurgeDurableRequest {
         selector: get("selector"),
         dry_run,
         from: String::new(),
-        operation: undo::new_operation(),
+        operation: new_operation_number(),
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use replicamq::host::AdminError;
 use replicamq_proto::admin::v1 as wire;
+use replicamq_proto::steps::{Steps, new_operation_number};
 use replicamq_transport::clock;
 
 use super::history::undo;
@@ -45,7 +46,7 @@ impl Progress {
             missing: 0,
             operation: Some(form.number("operation"))
                 .filter(|it| *it > 0)
-                .unwrap_or_else(undo::new_operation),
+                .unwrap_or_else(new_operation_number),
         }
     }
 
@@ -58,15 +59,6 @@ impl Progress {
             ("end", self.sums.end),
             ("operation", self.operation),
         ]
-    }
-
-    fn add(&mut self, step: wire::OperateResponse) {
-        self.sums = wire::OperateResponse {
-            done: self.sums.done.saturating_add(step.done),
-            in_flight: self.sums.in_flight.saturating_add(step.in_flight),
-            homeless: self.sums.homeless.saturating_add(step.homeless),
-            ..step
-        };
     }
 
     /// Works until the operation is complete or the time is up. After an error, the counts are those confirmed so far.
@@ -91,7 +83,7 @@ impl Progress {
                 selector: String::new(),
                 ..request.clone()
             };
-            self.add(cx.admin.operate_to_end(one).await?);
+            self.sums.add_step(cx.admin.operate_to_end(one).await?);
         }
         self.sums.is_done = true;
         Ok(())
@@ -104,13 +96,13 @@ impl Progress {
         time: Duration,
     ) -> Result<(), AdminError> {
         let deadline = clock::now() + time;
-        loop {
-            (request.next, request.end) = (self.sums.next, self.sums.end);
-            self.add(cx.admin.operate(request.clone()).await?);
-            if self.sums.is_done || clock::now() >= deadline {
-                return Ok(());
-            }
-        }
+        (request.next, request.end) = (self.sums.next, self.sums.end);
+        let mut steps = Steps::new(request);
+        steps.total = self.sums;
+        let outcome = steps.run(|step| cx.admin.operate(step), |_| clock::now() < deadline);
+        let outcome = outcome.await;
+        self.sums = steps.total;
+        outcome
     }
 
     /// The outcome when the master was lost. Its last step may have been committed without an answer.

@@ -27,6 +27,7 @@ use std::time::Duration;
 use replicamq_core::admin::{Destination, Failure, Request, Response};
 use replicamq_core::{Broker, DestinationKind, Refusal};
 use replicamq_proto::admin::v1 as wire;
+use replicamq_proto::steps::new_operation_number;
 use tokio::sync::oneshot;
 
 pub(super) use self::browse::browsed_bytes_max;
@@ -62,7 +63,7 @@ impl AdminHandle {
     }
 
     async fn commit(&self, request: Request) -> Result<wire::Affected, AdminError> {
-        self.commit_in(super::operate::new_number(), request).await
+        self.commit_in(new_operation_number(), request).await
     }
 
     /// Commits one step of a deletion.

@@ -220,26 +220,15 @@ impl Admin {
         selector: &str,
         to: &str,
     ) -> Result<u64, Error> {
-        let mut request = wire::OperateRequest {
+        let request = wire::OperateRequest {
             action: action.into(),
             queue: queue.to_owned(),
             selector: selector.to_owned(),
             to: to.to_owned(),
-            messages_max: u64::MAX,
             ..Default::default()
         };
-        self.run(async move |admin| {
-            let mut done = 0;
-            loop {
-                let step = admin.operate(request.clone()).await?;
-                done += step.done;
-                if step.is_done {
-                    return Ok(done);
-                }
-                (request.next, request.end) = (step.next, step.end);
-            }
-        })
-        .await
+        self.run(async move |admin| Ok(admin.all_steps(request).await?.done))
+            .await
     }
 
     /// Runs a request on the broker's runtime, because the caller may have no tokio runtime.

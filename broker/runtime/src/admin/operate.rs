@@ -5,14 +5,10 @@ use replicamq_core::history::Operator;
 use replicamq_core::{Action, Operation, Progress};
 use replicamq_panics::{Scope, contain};
 use replicamq_proto::admin::v1 as wire;
+use replicamq_proto::steps::Steps;
 
 use super::handle::forwarded;
 use super::{AdminError, AdminHandle, Asked, Role};
-
-/// The number of an operation or a replay. JavaScript keeps 53 bits.
-pub(super) fn new_number() -> u64 {
-    rand::random_range(1..1 << 53)
-}
 
 impl AdminHandle {
     pub(super) fn operator(&self, operation: u64) -> Operator {
@@ -52,7 +48,8 @@ impl AdminHandle {
         to_completion(async move { admin.all_steps(request).await }).await
     }
 
-    fn all_steps(
+    /// Like [`Self::operate_to_end`], but it stops if the future is dropped.
+    pub(super) fn all_steps(
         &self,
         mut request: wire::OperateRequest,
     ) -> BoxFuture<'_, Result<wire::OperateResponse, AdminError>> {
@@ -60,23 +57,9 @@ impl AdminHandle {
             if request.messages_max == 0 {
                 request.messages_max = u64::MAX;
             }
-            if request.operation == 0 {
-                request.operation = new_number();
-            }
-            let mut total = wire::OperateResponse::default();
-            while !total.is_done {
-                let step = self.operate(request.clone()).await?;
-                request.messages_max = request.messages_max.saturating_sub(step.done);
-                (request.next, request.end) = (step.next, step.end);
-                total = wire::OperateResponse {
-                    done: total.done + step.done,
-                    in_flight: total.in_flight + step.in_flight,
-                    homeless: total.homeless + step.homeless,
-                    is_done: step.is_done || request.messages_max == 0,
-                    ..step
-                };
-            }
-            Ok(total)
+            let mut steps = Steps::new(request);
+            steps.run(|step| self.operate(step), |_| true).await?;
+            Ok(steps.total)
         })
     }
 

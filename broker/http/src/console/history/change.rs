@@ -79,11 +79,6 @@ impl<'a> Dialog<'a> {
                 admin.replay_history(request).await?
             };
             if let Some(fixed) = step.next.as_ref().and_then(|it| it.filter.as_ref()) {
-                if fixed.operation != self.filter.operation {
-                    return Err(HttpError::bad_request(
-                        "this needs release 0.5.0 on the master",
-                    ));
-                }
                 self.filter.to_position = fixed.to_position;
             }
             self.sums.add_step(step);

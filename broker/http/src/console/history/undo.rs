@@ -19,10 +19,6 @@ pub(in crate::console) enum Prediction {
     Warning(String),
 }
 
-pub(in crate::console) fn new_operation() -> u64 {
-    rand::random_range(1..1 << 53)
-}
-
 /// `messages` is the size of a selection, if it is known.
 pub(in crate::console) async fn predict(cx: &Context, messages: Option<u64>) -> Option<Prediction> {
     let (is_durable, name) = match cx.here.get("do") {

@@ -5,11 +5,11 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use replicamq_core::history::{Change, Located, Outline, Page, Request};
 use replicamq_proto::admin::v1 as wire;
+use replicamq_proto::steps::new_operation_number;
 use replicamq_transport::clock;
 
 use super::filter::Filter;
 use super::{STEP_TIME, ask, outline};
-use crate::admin::operate::new_number;
 use crate::admin::{AdminError, AdminHandle};
 
 /// The last time that RFC 3339 can express.
@@ -37,7 +37,7 @@ pub(super) async fn step(
         } else {
             0
         };
-        (next.run, next.filter) = (new_number(), Some(filter.given));
+        (next.run, next.filter) = (new_operation_number(), Some(filter.given));
         response.next = Some(next);
         return Ok(response);
     }
