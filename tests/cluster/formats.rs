@@ -1,7 +1,7 @@
 //! Nodes advertise their keyspace format, and the master writes only what all of them can read.
 
 use replicamq_harness::cluster::{Cluster, member, shared_zookeeper, status};
-use replicamq_harness::{load, wait};
+use replicamq_harness::wait;
 
 /// Waits until the master reports these formats for the nodes, and this writable format.
 #[track_caller]
@@ -18,31 +18,16 @@ fn expect_formats(cluster: &Cluster, nodes: [u32; 3], writable: u32) {
 }
 
 #[test]
-fn a_new_cluster_keeps_its_format_while_a_node_is_down() {
+fn an_absent_node_does_not_lower_the_writable_format() {
     let mut cluster = Cluster::prepare(&shared_zookeeper(), "");
     cluster.nodes[0].start(&[]);
     cluster.nodes[1].start(&[]);
-    expect_formats(&cluster, [8, 8, 0], 5);
+    expect_formats(&cluster, [8, 8, 0], 8);
     cluster.start_all();
     expect_formats(&cluster, [8, 8, 8], 8);
     let master = cluster.master();
     cluster.nodes[master].terminate();
     let mut formats = [8; 3];
     formats[master] = 0;
-    expect_formats(&cluster, formats, 7);
-}
-
-#[test]
-fn a_used_store_keeps_its_format_until_a_new_record_is_written() {
-    let mut cluster = Cluster::prepare(&shared_zookeeper(), "");
-    cluster.nodes[0].start(&[]);
-    cluster.nodes[1].start(&[]);
-    let master = cluster.master();
-    let mut client = load::connect(&cluster.addresses());
-    client.send("/queue/used", "x").unwrap();
-    cluster.nodes[master].terminate();
-    cluster.start_all();
-    expect_formats(&cluster, [8, 8, 8], 8);
-    cluster.nodes[2].terminate();
-    expect_formats(&cluster, [8, 8, 0], 5);
+    expect_formats(&cluster, formats, 8);
 }

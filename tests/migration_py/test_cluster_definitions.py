@@ -1,4 +1,4 @@
-"""Definitions in a replicated cluster: failovers, new nodes, and a format that an absent node holds back."""
+"""Definitions in a replicated cluster: failovers, new nodes and absent nodes."""
 
 import signal
 
@@ -25,7 +25,7 @@ def serving(*nodes):
     )
 
 
-def test_first_definitions_apply_before_they_are_stored_and_bring_no_user_back(tmp_path):
+def test_first_definitions_are_stored_without_the_third_node_and_bring_no_user_back(tmp_path):
     first = first_definitions(tmp_path, ROLES + users("stays", "leaves")) + users("local")
     names = "stays", "leaves", "local"
     with Resizable(tmp_path) as cluster:
@@ -35,14 +35,12 @@ def test_first_definitions_apply_before_they_are_stored_and_bring_no_user_back(t
         master = serving(one, two)
         assert admitted(master, *names) == ["stays", "leaves"]
         until("the replica has them too", lambda: operators(one, "stays") and operators(two, "stays"))
-        assert "upgrade and start every node" in master.command("definitions", "apply", "-", stdin=users("new")).stderr
-        first_definitions(tmp_path, ROLES + users("stays", "leaves", "new"))
-        assert "definitions_file" in master.command("reload", "--local").stdout
+        until("they are stored", lambda: "enforcing version 1" in master.log())
+        define(master, ROLES + users("stays", "leaves", "new"))
         assert admitted(master, "new") == ["new"]
 
         join(cluster, "n3", first)
         master = cluster.master(3)
-        until("they are stored", lambda: "enforcing version 1" in master.log())
         others = [node for node in cluster.running() if node is not master]
         others[0].process.send_signal(signal.SIGSTOP)
         define(master, ROLES + users("stays"))

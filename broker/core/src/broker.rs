@@ -346,7 +346,6 @@ impl Broker {
         effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
         self.authorize(connection, &command)?;
-        self.check_name_syntax(&command)?;
         Ok(match command {
             Command::Connect { .. } => return Err(Refusal::AlreadyConnected),
             Command::Disconnect => self.disconnect(connection, effects),

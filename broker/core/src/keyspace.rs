@@ -48,7 +48,7 @@
 //! | `K` | nothing | the last write stamp, if the broker has had a standby site | `stamp.rs` |
 //! | `G` | nothing | nothing: a forced promotion awaits its first broker | `site.rs` |
 //! | `Y`, `Z` | see `broker/site` | a site's own records, and its staged snapshot | `site.rs` |
-//! | `V` | nothing | u32: the format of all this, if it is not the first | `format.rs` |
+//! | `V` | nothing | u32: the format of all this; a store without it has format 1 | `format.rs` |
 //!
 //! Records, marks, failures, slots, pages and branches are read completely when a mastership begins;
 //! so are `g`, `B`, `r`, `U`, `M`, `P`, `R`, `p`, `E`, `C`, `H`, `L`, `J` and the records of remote brokers. Messages (`m`, `t`, `s`, `u`) and other chunks never are.

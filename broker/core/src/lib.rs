@@ -46,7 +46,7 @@ pub use broker::{
 };
 pub use compatibility::{Compatibility, Difference};
 pub use keyspace::body::CHUNK_BYTES;
-pub use keyspace::format::{FORMAT as KEYSPACE_FORMAT, RELEASE_0_2 as CHUNKS_FORMAT};
+pub use keyspace::format::{FORMAT as KEYSPACE_FORMAT, MINIMUM as KEYSPACE_FORMAT_MIN};
 pub use keyspace::restore::DISCARDED_ON_RESTORE;
 pub use keyspace::{site, summary};
 pub use limits::identity::{AMQP_CONNECTION_PREFIX, Identity};

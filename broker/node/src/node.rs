@@ -67,8 +67,6 @@ struct Open {
     broker: Broker,
     /// When a batch was last taken.
     sealed_ms: u64,
-    /// Whether this is a cluster whose log had no more entries than elections when the broker was built.
-    is_new_cluster: bool,
     /// What came while the lease was not held: nothing is answered or
     /// dispatched before it is held again. Few commands are among it: none are
     /// taken from their queue while [`Node::accepts_commands`] says no.
@@ -109,8 +107,7 @@ pub struct Node {
     boots: u64,
     /// Reads that the store has yet to answer.
     loads: usize,
-    /// The newest keyspace format that every member reads, once the caller has set it.
-    cluster_format: Option<u32>,
+    formats: format::MemberFormats,
     /// See [`Node::enforce_definitions`].
     enforced: Option<StoredDefinitions>,
     /// See [`Node::set_disk_shortage`].
@@ -134,7 +131,7 @@ impl Node {
             has_standbys: false,
             boots: 0,
             loads: 0,
-            cluster_format: None,
+            formats: format::MemberFormats::default(),
             enforced: Some(StoredDefinitions::default()),
             disk_shortage: None,
             quorum_effects: Vec::new(),
@@ -447,10 +444,12 @@ impl Node {
                 if self.quorum.size() > 1 || self.has_standbys || self.site().is_some() {
                     broker.spread_backlogs();
                 }
+                if self.site().is_some_and(|site| site.record().is_some()) {
+                    broker.stamp_writes();
+                }
                 self.service = Service::Open(Box::new(Open {
                     broker,
                     sealed_ms: 0,
-                    is_new_cluster: self.is_new_cluster(epoch),
                     deferred: VecDeque::new(),
                     drain: None,
                 }));

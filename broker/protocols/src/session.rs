@@ -223,14 +223,6 @@ impl Session {
         }
     }
 
-    /// Whether large bodies of later frames go to the core in chunks. Otherwise frames are read as a whole,
-    /// and are limited to what fits into one message.
-    pub fn allow_chunks(&mut self, allowed: bool) {
-        if let Some(speaker) = self.speaker_mut() {
-            speaker.allow_chunks(allowed);
-        }
-    }
-
     /// A delivery that the session held back and can write now. Handle it like an effect of the core.
     pub fn take_deferred(&mut self) -> Option<Effect> {
         self.speaker_mut()?.take_deferred()

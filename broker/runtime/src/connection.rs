@@ -439,7 +439,6 @@ impl Conversation<'_> {
             if !was_detected {
                 proxy::refuse_header(&self.input)?;
             }
-            self.session.allow_chunks(self.local.may_chunk());
             if before > 0 {
                 self.session.set_unix_ms(clock::unix_ms());
             }

@@ -100,11 +100,6 @@ impl LocalConnection {
         self.inbox.try_execute(self.id, commands)
     }
 
-    /// Whether every node can store a body in chunks.
-    pub(crate) fn may_chunk(&self) -> bool {
-        self.inbox.may_chunk()
-    }
-
     /// One chunk of a delivered message's body, or `None` if the store lacks it. Only one read may be in progress.
     pub(crate) async fn read_chunk(
         &self,

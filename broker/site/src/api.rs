@@ -53,7 +53,7 @@ pub enum Origin {
 pub struct Local {
     /// The newest keyspace format that every node reads.
     pub readable_format: u32,
-    /// The newest keyspace format that the broker may write; 0 while it is closed.
+    /// The keyspace format of the broker's store; 0 while the broker is closed.
     pub used_format: u32,
     /// Addresses for clients, passed to the other site unchanged.
     pub addresses: Vec<String>,
@@ -117,8 +117,6 @@ pub enum Effect {
     Drain,
     /// Drop the broker and its clients.
     Close,
-    /// The first role record raises the store's format. The open broker must not write a lower one.
-    FormatRaised,
     /// Follows each [`Event::Request`] exactly once.
     Answer {
         id: u64,

@@ -1,10 +1,11 @@
 //! The link to the other site, and the validated state that its master last sent.
 
+use replicamq_core::KEYSPACE_FORMAT_MIN;
 use replicamq_core::site::EPOCH_MAX;
 use replicamq_proto::site::v1::{Peer, SourcePosition, State, SwitchoverRequest};
 
-use crate::Record;
 use crate::record::{is_valid, is_valid_peer};
+use crate::{Record, Role};
 
 /// Lower than the limit for stored records, so that counting on from a received number gives a valid record.
 const COUNTER_MAX: u64 = EPOCH_MAX / 2;
@@ -33,6 +34,8 @@ pub(crate) struct PeerState {
     pub(crate) requested_rejoin: Option<u64>,
     pub(crate) approved_rejoin: Option<u64>,
     pub(crate) profile: Option<crate::Profile>,
+    /// Every master that reads [`KEYSPACE_FORMAT_MIN`] sends its time.
+    has_clock: bool,
     /// How far its clock is ahead of this site's, and behind it.
     pub(crate) ahead_ms: u64,
     pub(crate) behind_ms: u64,
@@ -53,9 +56,19 @@ impl PeerState {
             requested_rejoin: state.requested_rejoin,
             approved_rejoin: state.approved_rejoin,
             profile: state.profile.filter(crate::site::compare::is_valid),
+            has_clock: state.unix_ms > 0,
             ahead_ms: state.unix_ms.saturating_sub(unix_ms),
             behind_ms: state.receiver_ahead_ms,
         })
+    }
+
+    /// Whether no data may be exchanged with this site, because it cannot read [`KEYSPACE_FORMAT_MIN`].
+    ///
+    /// A site of 0.5.0 also reports a lower format while one of its nodes is down. Its standby site must keep
+    /// copying then, so a site that sends data is too old only if its master is.
+    pub(crate) fn is_too_old(&self) -> bool {
+        self.sender.readable_format < KEYSPACE_FORMAT_MIN
+            && (self.record.role() == Role::Standby || !self.has_clock)
     }
 
     /// Adds what must be known about this peer while the link is down.

@@ -16,7 +16,8 @@ mod unused;
 
 use bytes::Bytes;
 use prost::Message as _;
-use replicamq_core::site::{FORMAT, format_op};
+use replicamq_core::KEYSPACE_FORMAT_MIN;
+use replicamq_core::site::format_op;
 use replicamq_proto::site::v1::{Demotion, Peer, message::Kind};
 use replicamq_proto::store::v1::{Batch, Op};
 use replicamq_quorum::Sequence;
@@ -196,12 +197,9 @@ impl Site {
         self.log.epoch.0.saturating_add(self.record.epoch_offset)
     }
 
-    /// A store with a role record has that record's format, so a node that is absent cannot lower this.
+    /// A node whose format is unknown reads at least that of the store.
     fn readable_format(&self) -> u32 {
-        self.local
-            .readable_format
-            .max(if self.is_stored { FORMAT } else { 0 })
-            .max(self.stored_format)
+        self.local.readable_format.max(self.stored_format)
     }
 
     /// Never 0. The large odd step keeps the ids from neighboring seeds apart.
@@ -248,11 +246,8 @@ impl Site {
             self.proposed.is_none(),
             "one role record is written at a time"
         );
-        if !self.is_stored {
-            ops.extend((self.stored_format.max(self.local.used_format) <= FORMAT).then(format_op));
-            if self.service == Service::Open {
-                out.push(Effect::FormatRaised);
-            }
+        if !self.is_stored && self.stored_format < KEYSPACE_FORMAT_MIN {
+            ops.push(format_op());
         }
         ops.push(record::put(&record));
         self.proposed = Some(record);
@@ -300,7 +295,7 @@ impl Site {
     }
 
     fn open_if_primary(&mut self, out: &mut Vec<Effect>) {
-        // A broker that is built before the first record commits would read the store's old format.
+        // A broker that is built before the first record commits would not stamp its writes.
         let stays_primary = |next: &Record| self.is_stored && next.role() == Role::Primary;
         if self.service == Service::Closed
             && self.role() == Role::Primary

@@ -9,7 +9,6 @@ use super::kinds::{
     Access, CERTIFICATE, DefinitionKind, IdentitySources, LDAP, PERMISSION, POLICY, QUOTA, TOKEN,
 };
 use super::{Definitions, UserKind};
-use crate::ListedPassword;
 use crate::authentication::ANONYMOUS;
 use crate::origin::Origin;
 use crate::permission::Groups;
@@ -103,26 +102,6 @@ impl Definitions {
     /// Whether `require_login = false` is written explicitly.
     pub fn waives_login(&self) -> bool {
         self.access().require_login == Some(false)
-    }
-
-    /// Names a feature in use that release 0.3.0 cannot read.
-    pub fn feature_after_0_3(&self) -> Option<&'static str> {
-        let is_pair = |it: &ListedPassword| matches!(it, ListedPassword::Hashed(hash) if hash.reveal().contains(' '));
-        let features = [
-            (
-                "a second password",
-                self.entries().filter_map(Entry::password).any(is_pair),
-            ),
-            (
-                "history",
-                self.of_kind(&POLICY)
-                    .any(|it| it.fields.keys().any(|key| key.starts_with("history"))),
-            ),
-            ("disabled_users", self.access().disabled_users.is_some()),
-        ];
-        features
-            .into_iter()
-            .find_map(|(name, is_used)| is_used.then_some(name))
     }
 
     fn allows(&self, source: &str) -> bool {

@@ -90,8 +90,6 @@ pub struct NewDefinitions {
     pub document: Bytes,
     pub user: String,
     pub summary: String,
-    /// A feature in the document that needs keyspace format 8.
-    pub feature_after_0_3: Option<&'static str>,
 }
 
 /// A request to [`Broker::request`](crate::Broker::request). A change is answered after its commit.

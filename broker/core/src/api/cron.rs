@@ -82,8 +82,6 @@ pub struct Cron {
     dialect: Compatibility,
     /// `None` is UTC.
     zone: Option<Box<TimeZone>>,
-    /// It has a form that release 0.1.0 refuses.
-    is_extended: bool,
 }
 
 impl Cron {
@@ -118,24 +116,17 @@ impl Cron {
             let expected = "a cron expression of at most 256 bytes";
             return Err(CronError { expected });
         }
-        let mut is_extended = text.contains('?');
-        let mut values = |field: &Field, text: &str| {
-            let bits = field.parse(text, dialect)?;
-            is_extended |= field.is_exceeded(text);
-            Ok(bits)
-        };
-        let weekdays = values(&WEEKDAY, weekday)?;
+        let weekdays = WEEKDAY.parse(weekday, dialect)?;
         let cron = Self {
             text: text.into(),
-            minutes: values(&MINUTE, minute)?,
-            hours: values(&HOUR, hour)?,
-            days: values(&DAY, day)?,
-            months: values(&MONTH, month)?,
+            minutes: MINUTE.parse(minute, dialect)?,
+            hours: HOUR.parse(hour, dialect)?,
+            days: DAY.parse(day, dialect)?,
+            months: MONTH.parse(month, dialect)?,
             weekdays: weekdays | weekdays >> 7,
             either_day: !is_any(day) && !is_any(weekday),
             dialect,
             zone: zone.filter(|zone| !zone.is_utc()).cloned().map(Box::new),
-            is_extended,
         };
         if cron.after_local(0).is_none() {
             let expected = "a valid date: the month has no such day";
@@ -149,21 +140,9 @@ impl Cron {
         &self.text
     }
 
-    /// The line in ActiveMQ's dialect. It stays as it is if that makes no difference, so that release
-    /// 0.1.0 can read it.
-    pub(crate) fn in_activemq(self, zone: Option<&TimeZone>) -> Result<Self, CronError> {
-        let other = Self::parse_in(&self.text, Compatibility::ActiveMq, zone)?;
-        let values = |cron: &Self| {
-            [
-                cron.minutes,
-                cron.hours,
-                cron.days,
-                cron.months,
-                cron.weekdays,
-            ]
-        };
-        let is_same = other.zone.is_none() && values(&other) == values(&self);
-        Ok(if is_same { self } else { other })
+    /// The line in ActiveMQ's dialect.
+    pub(crate) fn in_activemq(&self, zone: Option<&TimeZone>) -> Result<Self, CronError> {
+        Self::parse_in(&self.text, Compatibility::ActiveMq, zone)
     }
 
     pub(crate) fn is_activemq(&self) -> bool {
@@ -172,11 +151,6 @@ impl Cron {
 
     pub(crate) fn zone(&self) -> Option<&TimeZone> {
         self.zone.as_deref()
-    }
-
-    /// Whether release 0.1.0 would refuse or misread it.
-    pub(crate) fn needs_new_format(&self) -> bool {
-        self.is_extended || self.is_activemq()
     }
 
     /// The first such time after this one, in milliseconds since the Unix epoch.
@@ -281,13 +255,6 @@ impl Field {
             Compatibility::ActiveMq => first.checked_next_multiple_of(step)?,
         };
         bits(first, last.min(self.last), step)
-    }
-
-    /// Whether a valid field names a value above the last one.
-    fn is_exceeded(&self, text: &str) -> bool {
-        let ranges = text.split(',').filter_map(|item| item.split('/').next());
-        let mut values = ranges.flat_map(|range| range.split('-')).filter_map(number);
-        values.any(|value| value > self.last)
     }
 }
 

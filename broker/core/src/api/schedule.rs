@@ -4,7 +4,6 @@ use bytes::Bytes;
 use replicamq_proto::store::v1::Message;
 
 use crate::api::cron::Cron;
-use crate::keyspace::format;
 use crate::keyspace::schedule::{FOREVER, Record};
 
 /// What a producer wants. One delivery, or a series of them; with a [`Cron`] line, a series each
@@ -101,15 +100,6 @@ impl Schedule {
             activemq_cron: self.cron.as_ref().is_some_and(Cron::is_activemq),
             time_zone: zone.map(|zone| zone.as_str().to_owned()),
             properties: self.properties.clone(),
-        }
-    }
-
-    /// The keyspace format that its record needs.
-    pub(crate) fn format(&self) -> u32 {
-        if self.cron.as_ref().is_some_and(Cron::needs_new_format) {
-            format::RELEASE_0_2
-        } else {
-            format::MODEL
         }
     }
 }

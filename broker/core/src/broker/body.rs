@@ -12,7 +12,6 @@ use crate::api::ids::ConnectionId;
 use crate::api::refusal::Refusal;
 use crate::broker::{Broker, LoadFor};
 use crate::keyspace::body::{CHUNK_BYTES, chunk_key, key};
-use crate::keyspace::format;
 use crate::limits::TRANSACTION_BYTES_MAX;
 use crate::message::survey::{Encoding, Survey};
 use crate::message::view::MessageView;
@@ -92,10 +91,8 @@ impl Broker {
     fn body_step(&mut self, connection: ConnectionId, step: &BodyStep, effects: &mut Vec<Effect>) {
         match step {
             BodyStep::Begin(encoding) => {
-                let feature = "a message of this size";
-                let allowed = self.require_format(format::RELEASE_0_2, feature);
-                let upload = allowed.map(|()| self.begin_body(*encoding));
-                self.transfers.uploads.insert(connection, upload);
+                let survey = self.begin_body(*encoding);
+                self.transfers.uploads.insert(connection, Ok(survey));
             }
             BodyStep::Append(chunk) => {
                 let upload = self.take_upload(connection).and_then(|mut survey| {
@@ -140,7 +137,6 @@ impl Broker {
     }
 
     pub(super) fn begin_body(&mut self, encoding: Encoding) -> Survey {
-        self.note_format(format::RELEASE_0_2);
         self.transfers.last_id += 1;
         let id = self.transfers.last_id;
         self.outbox.encoder.insert(&key(id), &[]);
@@ -190,10 +186,7 @@ impl Broker {
     }
 
     fn detach_body_from(&mut self, message: &mut Message, bytes_min: usize) {
-        if message.body.len() >= bytes_min
-            && is_chunkable(message)
-            && self.may_write(format::RELEASE_0_2)
-        {
+        if message.body.len() >= bytes_min && is_chunkable(message) {
             let survey = self.begin_body(MessageView::new(message).chunk_encoding());
             self.finish_body(survey, message);
         }
@@ -204,10 +197,8 @@ impl Broker {
     pub(super) fn detach_encoded_body(&mut self, message: &mut Message) {
         if message.encoded_body
             && (CHUNK_BYTES + 1..=self.limits.message_bytes_max).contains(&message.body.len())
-            && self.may_write(format::RELEASE_0_3)
             && self.check_overdraft().is_ok()
         {
-            self.note_format(format::RELEASE_0_3);
             // From a bridge, these are slices of the same buffer as the body, and would keep it allocated.
             message.envelope = Bytes::copy_from_slice(&message.envelope);
             message.properties = Bytes::copy_from_slice(&message.properties);

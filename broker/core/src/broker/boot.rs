@@ -77,7 +77,6 @@ use crate::util::slab::{Key, Slab};
 pub struct Boot {
     limits: Limits,
     format: u32,
-    is_empty: bool,
     records: Records,
     duplicates: Duplicates,
 }
@@ -88,8 +87,7 @@ impl Boot {
     pub fn new(limits: Limits) -> Self {
         Self {
             duplicates: Duplicates::new(&limits),
-            format: format::FIRST,
-            is_empty: true,
+            format: 1,
             records: Records::default(),
             limits,
         }
@@ -97,7 +95,6 @@ impl Boot {
 
     /// What comes next in the ranges of [`Broker::boot_ranges`]: each in the order of its keys.
     pub fn add(&mut self, pairs: Vec<(Bytes, Bytes)>) -> Result<(), BootError> {
-        self.is_empty &= pairs.is_empty();
         for (key, value) in pairs {
             let added = match key.first() {
                 Some(&format::KIND) => match format::parse(&key, &value) {
@@ -282,6 +279,7 @@ impl Broker {
         duplicates.restore_slots(std::mem::take(&mut records.slots));
         records.lift_topics();
         limits.policies.adapt_to(&limits.permissions);
+        let mut outbox = Outbox::new();
         let mut broker = Self {
             epoch,
             ids: Ids {
@@ -289,11 +287,7 @@ impl Broker {
                 messages: 0,
                 sends: 0,
             },
-            formats: Formats {
-                stored: boot.format,
-                cluster: format::FORMAT,
-                was_empty: boot.is_empty,
-            },
+            formats: Formats::new(boot.format, &mut outbox.encoder),
             now_ms: 0,
             feeds: Slab::new(),
             topics: Slab::new(),
@@ -310,7 +304,7 @@ impl Broker {
             branches: Branches::default(),
             staging: Staging::default(),
             transfers: Transfers::new(epoch, records.bodies.last_id()),
-            outbox: Outbox::new(),
+            outbox,
             memory: Memory::default(),
             flow: Flow::default(),
             producers: Producers::default(),
@@ -363,10 +357,7 @@ impl Broker {
         self.restore_network(records.network);
         self.note_listened();
         self.assign_id();
-        // The cluster's format is not known yet. Names that need a newer one wait for the first tick.
-        let assumed = std::mem::replace(&mut self.formats.cluster, format::FIRST);
         self.create_startup_destinations();
-        self.formats.cluster = assumed;
         Ok(())
     }
 

@@ -7,7 +7,7 @@ use crate::api::effect::Effect;
 use crate::api::handover::DrainStep;
 use crate::broker::{Broker, LoadFor};
 use crate::keyspace::message::{Log, parse_value};
-use crate::keyspace::{durable, format, mark, queue, stamp, topic};
+use crate::keyspace::{durable, mark, queue, stamp, topic};
 use crate::state::body::Bodies;
 use crate::state::outbox::Touched;
 use crate::state::queue::backlog::Loaded;
@@ -251,15 +251,6 @@ impl Broker {
         }
         self.note_idle(key);
         self.dispatch(key, effects);
-    }
-
-    /// From now on the store holds what older builds would misread.
-    pub(super) fn note_format(&mut self, format: u32) {
-        if format > self.formats.stored {
-            self.formats.stored = format;
-            let encoder = &mut self.outbox.encoder;
-            encoder.put(&[format::KIND], &format.to_be_bytes());
-        }
     }
 
     fn put_feed(&mut self, key: Key<Feed>) {

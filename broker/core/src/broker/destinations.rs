@@ -6,7 +6,6 @@ pub(super) mod destination;
 pub(super) mod evict;
 pub(super) mod forget;
 mod long_name;
-pub(super) mod name_syntax;
 pub(super) mod temporary;
 pub(super) mod visible;
 pub(super) mod wildcard_queue;

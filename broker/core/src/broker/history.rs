@@ -11,7 +11,6 @@ use crate::api::address::Address;
 use crate::api::admin::arrival_ms;
 use crate::api::effect::{Effect, LoadRequest};
 use crate::history::{Ending, Operator, Outline, Summary, Totals};
-use crate::keyspace::format;
 use crate::keyspace::history::DeletedBacklog;
 use crate::keyspace::message::Log;
 use crate::state::connection::{Connection, Source};
@@ -61,12 +60,7 @@ impl Broker {
     }
 
     pub fn history_totals(&self) -> Totals {
-        let mut totals = self.history.totals(self.now_ms);
-        if self.history.is_enabled && !self.records_history() {
-            totals.shortfall =
-                Some("nothing is recorded until every node is upgraded and running".to_owned());
-        }
-        totals
+        self.history.totals(self.now_ms)
     }
 
     /// Up to `most` destinations with history, from behind the address `last`.
@@ -76,7 +70,7 @@ impl Broker {
 
     #[inline]
     pub(super) fn records_history(&self) -> bool {
-        self.history.is_enabled && self.may_write(format::RELEASE_0_4)
+        self.history.is_enabled
     }
 
     #[inline]
@@ -96,7 +90,6 @@ impl Broker {
         target: Target,
         message: &mut Message,
     ) {
-        self.note_format(format::RELEASE_0_4);
         message.sent_by = Some(party(&self.clients.connections[connection]).into());
         if let Target::Topic(key) = target
             && let topic = &self.topics[key]
@@ -141,7 +134,6 @@ impl Broker {
             let delivered = entry.deliveries.saturating_sub(is_doubtful.into());
             ending.deliveries_min = Some(delivered.max(removal.by.is_some().into()));
         }
-        self.note_format(format::RELEASE_0_4);
         let message = Arc::clone(&entry.message);
         self.history
             .append(&destination, &self.feeds[key].policy, message, ending);
@@ -242,7 +234,6 @@ impl Broker {
         }
         self.trim_history_of(&backlog.destination);
         if backlog.from < backlog.to {
-            self.note_format(format::RELEASE_0_4);
             self.reserve_log(&backlog);
             let number = self.history.next_number();
             self.history
@@ -278,10 +269,6 @@ impl Broker {
 
     /// Gives back the space that messages need.
     pub(super) fn history_tick(&mut self, effects: &mut Vec<Effect>) {
-        // Once the store has the format, recording continues while a node is down.
-        if self.records_history() {
-            self.note_format(format::RELEASE_0_4);
-        }
         self.shrink_history();
         self.continue_history(effects);
     }

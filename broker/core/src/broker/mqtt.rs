@@ -29,7 +29,6 @@ use crate::util::slab::Key;
 pub(in crate::broker) use archive::exported as exported_session;
 pub(in crate::broker) use handshake::clear_packet_id;
 pub(in crate::broker) use restore::StoredMqtt;
-pub(in crate::broker) use retained::retained_format;
 pub(in crate::broker) use route::{SessionCopy, is_retained};
 
 impl Broker {

@@ -26,7 +26,6 @@ use crate::api::effect::{Effect, Note};
 use crate::api::network::{Bridge, BridgeCommand, BridgeNote, RemoteBroker};
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
-use crate::keyspace::format;
 use crate::state::connection::Connection;
 use crate::state::network::destination::{Destination, Filter};
 use crate::state::network::{Link, Remote};
@@ -90,7 +89,6 @@ impl Broker {
         bridge: Bridge,
         effects: &mut Vec<Effect>,
     ) -> Result<(), Refusal> {
-        self.require_format(format::RELEASE_0_2, "a network bridge")?;
         let RemoteBroker { id, name, url, .. } = &bridge.remote;
         for text in [id, name, url, &bridge.options.name] {
             self.check_name("the length of a bridge's broker id, name or URL", text)?;

@@ -36,11 +36,9 @@ impl StoredSite {
 }
 
 impl Broker {
-    /// Makes this broker and all later ones on its store stamp their messages. Does nothing while the keyspace format of
-    /// sites is not writable.
+    /// Makes this broker and all later ones on its store stamp their messages.
     pub fn stamp_writes(&mut self) {
-        if self.outbox.encoder.stamps.is_none() && self.may_write(site::FORMAT) {
-            self.note_format(site::FORMAT);
+        if self.outbox.encoder.stamps.is_none() {
             self.resume_stamps(stamp::Record::default());
             self.put_stamp_record();
         }
@@ -66,7 +64,6 @@ impl Broker {
 
     /// Avoids the numbers that the former primary may have used after the last batch that this site received.
     fn finish_forced_promotion(&mut self, mut record: stamp::Record) {
-        self.note_format(site::FORMAT);
         let next_job = &mut self.agenda.totals.next_job;
         if *next_job < NUMBER_MAX / 2 {
             *next_job += JOB_GAP;

@@ -43,7 +43,6 @@ mod kept;
 mod missed;
 mod model;
 mod mqtt;
-mod name_syntax;
 mod network;
 mod operate;
 mod outstanding;

@@ -15,13 +15,11 @@ pub const STAGED_KIND: u8 = b'Z';
 /// suffix keeps the replay of that log from deleting the key.
 pub const SALVAGED_PREFIX: &[u8] = &[RECORD_KIND, b's'];
 
-/// In a restored store, the value that [`STAMP_KEY`] had in the backup. Releases before 0.4.0 ignore it.
+/// In a restored store, the value that [`STAMP_KEY`] had in the backup.
 pub const RESTORED_KEY: &[u8] = &[RECORD_KIND, b'b'];
 /// Present from a forced promotion until the first batch of the next broker.
 pub(crate) const PROMOTED_KIND: u8 = b'G';
 
-/// The keyspace format of a store that belongs to a site.
-pub const FORMAT: u32 = format::RELEASE_0_3;
 /// The key of the keyspace format.
 pub const FORMAT_KEY: &[u8] = &[format::KIND];
 /// The value under this key at a forced promotion is the *fork point*, which identifies the messages that the promoted
@@ -39,9 +37,9 @@ pub fn is_local(key: &[u8]) -> bool {
     matches!(key.first(), Some(&(RECORD_KIND | STAGED_KIND)))
 }
 
-/// Records [`FORMAT`], so that releases without site roles refuse the store.
+/// Records [`format::MINIMUM`], for a site that has no broker to do so.
 pub fn format_op() -> Op {
-    put(FORMAT_KEY, &FORMAT.to_be_bytes())
+    put(FORMAT_KEY, &format::MINIMUM.to_be_bytes())
 }
 
 /// The changes to the broker's data in the batch of a forced promotion.

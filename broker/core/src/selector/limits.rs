@@ -4,9 +4,6 @@
 /// some 40 bytes of memory for each, and a look at all headers of a message for every two.
 pub const SELECTOR_BYTES_MAX: usize = 256 << 10;
 
-/// The longest selector that keyspace format 5 can store.
-pub(crate) const SELECTOR_BYTES_FORMAT_5: usize = 8 << 10;
-
 /// Parentheses, signs and NOT around each other in a selector: what reads or evaluates it needs
 /// stack for each.
 pub const SELECTOR_DEPTH_MAX: usize = 64;

@@ -33,7 +33,7 @@ pub(crate) fn digest(address: Address<'_>, key: &str) -> u128 {
 /// The digests of a message whose id the application chose.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ChosenId {
-    /// The [`digest`] of the id alone, which is what release 0.1.0 stores.
+    /// The [`digest`] of the id alone, which a store may also hold as a duplicate key.
     pub(crate) id: u128,
     /// The [`digest_with_content`], if the id is the duplicate key.
     pub(crate) with_content: Option<u128>,

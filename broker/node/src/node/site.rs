@@ -60,7 +60,6 @@ struct Term {
     local: Option<Local>,
     is_writable: bool,
     broker_epoch: u64,
-    has_raised_format: bool,
     has_announced_service: bool,
     definitions: DefinitionsReader,
 }
@@ -74,11 +73,6 @@ impl SiteHost {
 
     pub(super) fn broker_epoch(&self) -> u64 {
         self.term.as_ref().map_or(0, |term| term.broker_epoch)
-    }
-
-    pub(super) fn needs_write_stamps(&self) -> bool {
-        let term = self.term.as_ref();
-        term.is_some_and(|term| term.has_raised_format || term.site.record().is_some())
     }
 
     pub(super) fn definitions(&self) -> Option<&StoredDefinitions> {
@@ -193,7 +187,6 @@ impl Node {
             local: None,
             is_writable: true,
             broker_epoch: epoch.0,
-            has_raised_format: false,
             has_announced_service: false,
             definitions: DefinitionsReader::default(),
         }));

@@ -127,7 +127,6 @@ pub(crate) struct Session {
     blocked: VecDeque<LinkId>,
     /// The last pre-settled delivery of each consumer in the output.
     unreported: BTreeMap<LinkId, DeliveryId>,
-    may_chunk: bool,
     unfinished: Unfinished,
     prepared: Option<Body>,
     unconverted: Vec<Unconverted>,
@@ -172,7 +171,6 @@ impl Session {
             stale_credit: Vec::new(),
             blocked: VecDeque::new(),
             unreported: BTreeMap::new(),
-            may_chunk: false,
             unfinished: Unfinished::default(),
             prepared: None,
             unconverted: Vec::new(),
@@ -411,10 +409,6 @@ impl Speaker for Session {
 
     fn fault(&self) -> Option<String> {
         self.fault.as_ref().map(ToString::to_string)
-    }
-
-    fn allow_chunks(&mut self, allowed: bool) {
-        self.may_chunk = allowed;
     }
 
     fn take_gap(&mut self) -> Option<Gap> {

@@ -8,7 +8,7 @@ use replicamq_core::{CHUNK_BYTES, Compatibility, Difference, Encoding};
 use super::fault::Fault;
 use super::packet::Publish;
 use super::wire::{DUP, Reader, Version, kind, variable};
-use crate::session::{Chunk, WHOLE_FRAME_BYTES_MAX};
+use crate::session::Chunk;
 
 /// A CONNECT is buffered before its client is authenticated. This fits the largest will and a long token.
 const CONNECT_BYTES_MAX: usize = 128 << 10;
@@ -61,7 +61,6 @@ struct Upload {
 pub(super) struct Decoder {
     packet_bytes_max: usize,
     connect_bytes_max: usize,
-    pub(super) may_chunk: bool,
     /// The input that the next step needs, if the fixed header has been read; otherwise 0.
     pub(super) wanted: usize,
     upload: Option<Box<Upload>>,
@@ -76,7 +75,6 @@ impl Decoder {
             } else {
                 CONNECT_BYTES_MAX
             },
-            may_chunk: false,
             wanted: 0,
             upload: None,
         }
@@ -101,7 +99,7 @@ impl Decoder {
         };
         let (length, header_bytes) = (length as usize, 1 + length_bytes);
         self.check_size(first, header_bytes + length)?;
-        let is_chunked = self.may_chunk && kind::of(first) == kind::PUBLISH && length > CHUNK_BYTES;
+        let is_chunked = kind::of(first) == kind::PUBLISH && length > CHUNK_BYTES;
         let wanted = header_bytes + if is_chunked { CHUNK_BYTES } else { length };
         if input.len() < wanted {
             self.wanted = wanted;
@@ -152,8 +150,7 @@ impl Decoder {
     fn check_size(&self, first: u8, bytes: usize) -> Result<(), Fault> {
         let (limit, source_name) = match kind::of(first) {
             _ if bytes > self.packet_bytes_max => (self.packet_bytes_max, "(frame_bytes_max)"),
-            kind::PUBLISH if self.may_chunk => return Ok(()),
-            kind::PUBLISH => (WHOLE_FRAME_BYTES_MAX, "until every node is upgraded"),
+            kind::PUBLISH => return Ok(()),
             kind::CONNECT => (self.connect_bytes_max, "for CONNECT"),
             _ => (CONTROL_BYTES_MAX, "for packets other than PUBLISH"),
         };

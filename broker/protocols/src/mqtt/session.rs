@@ -477,10 +477,6 @@ impl Speaker for Session {
         self.fault.as_ref().map(ToString::to_string)
     }
 
-    fn allow_chunks(&mut self, allowed: bool) {
-        self.decoder.may_chunk = allowed;
-    }
-
     fn take_gap(&mut self) -> Option<Gap> {
         self.deliveries.encoder.gap.take()
     }

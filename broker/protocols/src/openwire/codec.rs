@@ -41,8 +41,8 @@ pub struct Decoder {
     /// The frame at hand, if it is too large.
     shortened: Option<Shortened>,
     missing: Option<Missing>,
-    /// Set by a broker's session, which never holds a frame larger than a message as a whole.
-    may_chunk: Option<bool>,
+    /// See [`Decoder::for_server`].
+    is_server: bool,
     /// The frame at hand, while chunks are cut from its content.
     chunked: Option<Chunked>,
     /// How much content was cut from the frame at hand, or from the last one.
@@ -63,7 +63,7 @@ impl Default for Decoder {
             wanted: 0,
             shortened: None,
             missing: None,
-            may_chunk: None,
+            is_server: false,
             chunked: None,
             chunked_bytes: 0,
             is_whole: false,
@@ -73,6 +73,15 @@ impl Default for Decoder {
 }
 
 impl Decoder {
+    /// A decoder that never holds a frame larger than a message. The content of a large message, except for its
+    /// end, must be taken with [`Decoder::take_chunk`].
+    pub(super) fn for_server() -> Self {
+        Self {
+            is_server: true,
+            ..Self::default()
+        }
+    }
+
     /// From the next frame on this holds.
     pub fn agree(&mut self, terms: &Terms) {
         self.format = terms.format();
@@ -84,11 +93,6 @@ impl Decoder {
     /// From the next frame on they may be so long.
     pub fn allow_frames(&mut self, bytes_max: usize) {
         self.frame_bytes_max = bytes_max;
-    }
-
-    /// From now on the content of a large message is taken with [`Decoder::take_chunk`], but for its end.
-    pub(super) fn allow_chunks(&mut self, allowed: bool) {
-        self.may_chunk = Some(allowed);
     }
 
     /// The next chunk of the frame at hand, after [`Decoder::decode`] has found no whole frame.
@@ -148,7 +152,7 @@ impl Decoder {
                 return Ok(None);
             };
             let length = self.length(i32::from_be_bytes(*size))?;
-            let may_chunk = self.may_chunk == Some(true) && !self.is_whole;
+            let may_chunk = self.is_server && !self.is_whole;
             if may_chunk && length > CHUNK_BYTES && length <= self.frame_bytes_max {
                 if rest.len() < CHUNK_BYTES {
                     self.wanted = SIZE_BYTES + CHUNK_BYTES;
@@ -158,8 +162,7 @@ impl Decoder {
                 self.is_whole = true;
                 continue;
             }
-            let whole_max = self.may_chunk.map_or(usize::MAX, |_| WHOLE_FRAME_BYTES_MAX);
-            if length > self.frame_bytes_max.min(whole_max) {
+            if length > self.frame_bytes_max || self.is_server && length > WHOLE_FRAME_BYTES_MAX {
                 input.advance(SIZE_BYTES);
                 self.shortened = Some(Shortened::new(length));
                 continue;

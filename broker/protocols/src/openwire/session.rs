@@ -141,7 +141,7 @@ impl Session {
             config,
             unix_ms: 0,
             phase: Phase::Greeting,
-            decoder: Decoder::default(),
+            decoder: Decoder::for_server(),
             encoder: Encoder::default(),
             pulse: Pulse::new(HeartBeat::default(), opened_ms),
             silent_from_ms: opened_ms,
@@ -382,10 +382,6 @@ impl Session {
             _ => {}
         }
         self.note_written(written, now_ms, write);
-    }
-
-    pub(crate) fn allow_chunks(&mut self, allowed: bool) {
-        self.decoder.allow_chunks(allowed);
     }
 
     pub(crate) fn take_gap(&mut self) -> Option<Gap> {

@@ -46,7 +46,7 @@ pub enum Unfit {
     },
     /// It is within the configured limit, but would have to be held as a whole.
     #[error(
-        "the message takes {bytes} bytes on the wire; its properties are limited to {limit} bytes, and so is its body while a node of the cluster is absent or has not been upgraded from 0.1.0"
+        "the message takes {bytes} bytes on the wire; its headers and properties are limited to {limit} bytes: put large data into the body"
     )]
     NotChunked {
         /// Its frame's length.

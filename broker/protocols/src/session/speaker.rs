@@ -29,7 +29,6 @@ pub(crate) trait Speaker: Debug + Send + Sync {
     fn is_closing(&self) -> bool;
     fn take_refusals(&mut self) -> Refusals;
     fn fault(&self) -> Option<String>;
-    fn allow_chunks(&mut self, allowed: bool);
     fn take_gap(&mut self) -> Option<Gap>;
     fn room(&self) -> usize;
     fn wait_for_room(&mut self);
@@ -134,9 +133,6 @@ macro_rules! forward_to_inherent {
         }
         fn fault(&self) -> Option<String> {
             self.fault().map(ToString::to_string)
-        }
-        fn allow_chunks(&mut self, allowed: bool) {
-            self.allow_chunks(allowed);
         }
         fn take_gap(&mut self) -> Option<Gap> {
             self.take_gap()

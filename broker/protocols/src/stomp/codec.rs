@@ -56,8 +56,8 @@ pub struct Decoder {
     /// The command line ended with CR LF, so the other lines do, too.
     crlf: bool,
     failed: Option<Violation>,
-    /// Set by a broker's session, which never holds a frame larger than a message as a whole.
-    may_chunk: Option<bool>,
+    /// See [`Decoder::for_server`].
+    is_server: bool,
     /// The body at hand is cut into chunks, if it is longer than one.
     is_chunked: bool,
     /// How much of the body at hand, or of the last one, was taken as chunks.
@@ -86,9 +86,18 @@ impl Decoder {
             head_bytes: 0,
             crlf: false,
             failed: None,
-            may_chunk: None,
+            is_server: false,
             is_chunked: false,
             chunked_bytes: 0,
+        }
+    }
+
+    /// A decoder that never holds a frame larger than a message. The body of a SEND, except for its end, must be
+    /// taken with [`Decoder::take_chunk`].
+    pub(super) fn for_server(limits: Limits) -> Self {
+        Self {
+            is_server: true,
+            ..Self::new(limits)
         }
     }
 
@@ -105,11 +114,6 @@ impl Decoder {
     /// From the next frame on bodies may have so many bytes.
     pub fn allow_bodies(&mut self, bytes_max: usize) {
         self.limits.body_bytes_max = bytes_max;
-    }
-
-    /// From the next body on, that of a SEND is taken with [`Decoder::take_chunk`], but for its end.
-    pub(super) fn allow_chunks(&mut self, allowed: bool) {
-        self.may_chunk = Some(allowed);
     }
 
     /// The next chunk of the body at hand, after [`Decoder::decode_into`] has found no whole frame.
@@ -144,7 +148,7 @@ impl Decoder {
     }
 
     fn body_bytes_max(&self) -> usize {
-        if self.is_chunked || self.may_chunk.is_none() {
+        if self.is_chunked || !self.is_server {
             self.limits.body_bytes_max
         } else {
             self.limits.body_bytes_max.min(WHOLE_FRAME_BYTES_MAX)
@@ -343,7 +347,7 @@ impl Decoder {
             }
             let line = self.without_cr(input.get(start..end).unwrap_or_default());
             if line.is_empty() {
-                self.is_chunked = self.may_chunk == Some(true) && verb == Verb::Send;
+                self.is_chunked = self.is_server && verb == Verb::Send;
                 self.chunked_bytes = 0;
                 return Ok(Step::Next {
                     consumed: end + 1,

@@ -87,7 +87,7 @@ impl Session {
     pub fn new(config: Arc<SessionConfig>, id: String, opened_ms: u64) -> Self {
         let limits = config.stomp.limits;
         Self {
-            decoder: Decoder::new(Limits {
+            decoder: Decoder::for_server(Limits {
                 body_bytes_max: limits.body_bytes_max.min(UNCONNECTED_BYTES_MAX),
                 ..limits
             }),
@@ -309,10 +309,6 @@ impl Session {
         };
         let subscription = self.subscriptions.get(delivery.subscription)?;
         subscription.wanted.conversion(&delivery.message)
-    }
-
-    pub(crate) fn allow_chunks(&mut self, allowed: bool) {
-        self.decoder.allow_chunks(allowed);
     }
 
     pub(crate) fn unconverted(&mut self) -> &mut Vec<Unconverted> {

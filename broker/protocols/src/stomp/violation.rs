@@ -62,7 +62,7 @@ pub enum Violation {
     },
     /// The body is within the configured limit, but would have to be held as a whole.
     #[error(
-        "the body of the {verb} frame is longer than {limit} bytes, the limit while a node of the cluster is absent or has not been upgraded from 0.1.0"
+        "the body of the {verb} frame is longer than {limit} bytes: only SEND may have a longer one"
     )]
     BodyNotChunked {
         /// The frame's command.

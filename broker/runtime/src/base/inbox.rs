@@ -1,7 +1,7 @@
 //! What clients' connections and the node loop hand to each other.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use replicamq_core::{Command, ConnectionId, Effect};
@@ -69,8 +69,6 @@ pub(crate) struct InboxSender {
 /// State that the node loop publishes to all connections.
 #[derive(Debug, Default)]
 pub(crate) struct Signals {
-    /// Whether every node can store a body in chunks.
-    pub(crate) may_chunk: AtomicBool,
     /// When the loop last ended a turn, by the monotonic clock; 0 before the first one.
     pub(crate) turn_ms: AtomicU64,
     pub(crate) rates: Arc<Rates>,
@@ -111,10 +109,6 @@ impl InboxSender {
 
     pub(crate) fn new_meter(&self, connection: ConnectionId) -> Meter {
         Meter::new(Arc::clone(&self.signals.rates), connection)
-    }
-
-    pub(crate) fn may_chunk(&self) -> bool {
-        self.signals.may_chunk.load(Ordering::Relaxed)
     }
 
     /// Whether the node's thread has stopped making progress.

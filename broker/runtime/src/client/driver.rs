@@ -309,7 +309,7 @@ impl Driver {
     /// Submits all but the last chunk of a large body ahead of its send.
     async fn upload(&mut self, send: &mut Send) -> Result<(), Retired> {
         let message = &mut send.message;
-        if message.body.len() <= CHUNK_BYTES || !self.local.may_chunk() {
+        if message.body.len() <= CHUNK_BYTES {
             return Ok(());
         }
         let encoding = MessageView::new(message).chunk_encoding();

@@ -251,8 +251,7 @@ impl Clients {
     }
 
     /// Publishes the node's state to the connections at the end of a turn.
-    pub(crate) fn signal(&self, may_chunk: bool, now_ms: u64) {
-        self.signals.may_chunk.store(may_chunk, Ordering::Relaxed);
+    pub(crate) fn signal(&self, now_ms: u64) {
         self.signals.turn_ms.store(now_ms, Ordering::Relaxed);
     }
 

@@ -21,7 +21,7 @@ use std::time::Duration;
 use anyhow::Context;
 use futures::FutureExt;
 use replicamq_cluster::SnapshotManifest;
-use replicamq_core::{CHUNKS_FORMAT, DestinationKind};
+use replicamq_core::DestinationKind;
 use replicamq_node::{Effect, Event, Node, Now};
 use replicamq_quorum::{
     Effect as QuorumEffect, Epoch, Event as QuorumEvent, Position, Role, TransferError,
@@ -381,8 +381,6 @@ impl Engine {
         match happened {
             Happened::Quorum(event) => {
                 if matches!(event, QuorumEvent::KeeperLost) {
-                    // A member may be downgraded while this node cannot see it.
-                    self.update_format(&BTreeMap::new());
                     self.update_member_disks(&BTreeMap::new());
                 }
                 self.on_observed(event);
@@ -415,8 +413,7 @@ impl Engine {
 
     async fn carry_out(&mut self) -> anyhow::Result<()> {
         self.tell_lease();
-        let may_chunk = self.node.writable_format() >= CHUNKS_FORMAT;
-        self.clients.signal(may_chunk, clock::monotonic_ms());
+        self.clients.signal(clock::monotonic_ms());
         let mut effects = std::mem::take(&mut self.effects);
         for effect in effects.drain(..) {
             match effect {

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use prost::Message as _;
+use replicamq_core::KEYSPACE_FORMAT;
 use replicamq_core::LoadRequest;
-use replicamq_core::site::{FORMAT, STAMP_KEY};
+use replicamq_core::site::STAMP_KEY;
 use replicamq_proto::store::v1::{Batch, Op, Put, op::Kind};
 use replicamq_quorum::{Entry, EpochHistory, Position, Sequence};
 
@@ -115,7 +116,7 @@ impl Pair {
                     limits: Limits::default(),
                 }),
                 local: Local {
-                    readable_format: FORMAT,
+                    readable_format: KEYSPACE_FORMAT,
                     addresses: vec![format!("tcp://{name}")],
                     ..Local::default()
                 },
@@ -276,7 +277,6 @@ impl Pair {
                 }
                 Effect::Note { text, .. } => assert!(!text.contains(char::is_control)),
                 Effect::Unreadable { reason } => host.unreadable = Some(reason),
-                Effect::FormatRaised => assert!(host.is_open),
             }
         }
         for event in appended {

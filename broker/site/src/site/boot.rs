@@ -209,7 +209,6 @@ impl Site {
         }
     }
 
-    /// Writes the initial record, once every node can read it.
     pub(super) fn store_initial_record(&mut self, out: &mut Vec<Effect>) {
         match self.role() {
             Role::Primary => self.lead(out),

@@ -124,7 +124,10 @@ impl Site {
         let Some(peer) = self.peer().filter(|peer| self.is_partner(peer)) else {
             return false;
         };
-        self.forced.is_none() && self.unreadable_format(peer).is_none() && !self.may_take_over(peer)
+        self.forced.is_none()
+            && !peer.is_too_old()
+            && self.unreadable_format(peer).is_none()
+            && !self.may_take_over(peer)
     }
 
     /// Whether one site is the other's standby site, and both know the same last promotion.

@@ -1,9 +1,6 @@
 //! Queues operators' requests and answers them, and handles those that write at most one record.
 
-use replicamq_core::site::FORMAT;
-
 use super::startup::Check;
-use super::status::FORMAT_PENDING;
 use super::{Service, Site};
 use crate::record::{is_same_pair, is_source};
 use crate::{Effect, Now, Outcome, Record, Refusal, Request, Role, stream};
@@ -126,7 +123,6 @@ impl Site {
     fn evaluate(&mut self, pending: &mut Pending, out: &mut Vec<Effect>) -> Progress {
         match pending.request {
             Request::Resume => self.resume(),
-            _ if self.readable_format() < FORMAT => refuse(FORMAT_PENDING),
             Request::Switchover { .. } => self.request_switchover(pending, out),
             Request::Undo => self.request_undo(pending, out),
             Request::Promote => self.request_promotion(pending),

@@ -1,7 +1,7 @@
 //! The decisions that follow from this site's committed record and the other site's state.
 
 use bytes::Bytes;
-use replicamq_core::site::{FORMAT, earlier_stamp};
+use replicamq_core::site::earlier_stamp;
 
 use super::{Service, Site};
 use crate::peer::PeerState;
@@ -42,9 +42,7 @@ impl Site {
         }
         self.advance_check(peer.as_ref(), out);
         if !self.is_stored {
-            if self.readable_format() >= FORMAT {
-                self.store_initial_record(out);
-            }
+            self.store_initial_record(out);
         } else if let Service::Drained(demotion) = self.service {
             self.demote(demotion, out);
         } else if let Some(peer) = &peer {
@@ -122,12 +120,7 @@ impl Site {
             ..peer.noted_in(with_role(&self.record, Role::Superseded))
         };
         self.stream.stop();
-        if self.readable_format() >= FORMAT {
-            self.write(record, Vec::new(), out);
-        } else {
-            self.record = record;
-            self.role_changed(out);
-        }
+        self.write(record, Vec::new(), out);
     }
 
     /// The site that kept the pair's data has seen the messages of a backup, as far as it had copied them.

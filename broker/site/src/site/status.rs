@@ -1,14 +1,11 @@
 //! Reports the site's condition, and explains what needs an operator.
 
-use replicamq_core::site::FORMAT;
+use replicamq_core::KEYSPACE_FORMAT_MIN;
 
 use super::{Service, Site};
 use crate::peer::PeerState;
 use crate::record::{is_same_pair, is_source, rank};
 use crate::{Effect, Now, Phase, Role, Status, role_name, stream};
-
-pub(super) const FORMAT_PENDING: &str =
-    "a node of this site is absent or too old for site replication: upgrade and start every node";
 
 pub(super) const REJOIN: &str =
     "run `replicamq site export --output FILE` and then `replicamq site rejoin`";
@@ -135,7 +132,6 @@ impl Site {
             Role::Superseded => Some(format!(
                 "this site is superseded by a newer primary site, and keeps its data without serving it: {REJOIN}"
             )),
-            _ if self.readable_format() < FORMAT => Some(FORMAT_PENDING.to_owned()),
             _ => self.problem_with(self.peer()?),
         }
     }
@@ -146,7 +142,13 @@ impl Site {
             Role::Standby => (self.name(), self.local.is_disk_full),
             _ => (name.as_str(), peer.is_disk_full),
         };
-        let problem = if self
+        let problem = if peer.is_too_old() {
+            format!(
+                "site {name} reads only keyspace format {}, and this release needs {KEYSPACE_FORMAT_MIN}: upgrade that site to 0.5.0 first \
+                 and start all of its nodes, or stop both sites and upgrade them together",
+                peer.sender.readable_format
+            )
+        } else if self
             .record
             .demotion
             .is_some_and(|one| one.successor_id != other.site_id)

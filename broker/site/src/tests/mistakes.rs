@@ -1,6 +1,6 @@
 //! Sites that start with the wrong role, and what the status says in unfinished changes.
 
-use replicamq_core::site::FORMAT;
+use replicamq_core::KEYSPACE_FORMAT;
 
 use super::{EAST, Pair, SWITCHOVER, WEST};
 use crate::fuzz::pair::Disk;
@@ -81,6 +81,6 @@ fn a_stored_undo_is_reported_until_it_takes_effect() {
 fn the_other_site_serves_only_once_its_broker_is_loaded() {
     let mut pair = Pair::attached();
     assert!(!pair.status(WEST).peer_is_serving);
-    pair.change_local(EAST, |local| local.used_format = FORMAT);
+    pair.change_local(EAST, |local| local.used_format = KEYSPACE_FORMAT);
     assert!(pair.status(WEST).peer_is_serving);
 }

@@ -1,7 +1,8 @@
 //! Initial roles, configuration mistakes, formats and invalid input.
 
 use bytes::Bytes;
-use replicamq_core::site::{FORMAT, FORMAT_KEY};
+use replicamq_core::KEYSPACE_FORMAT_MIN;
+use replicamq_core::site::FORMAT_KEY;
 use replicamq_proto::site::v1::{State, message::Kind};
 
 use super::{EAST, Pair, WEST};
@@ -62,19 +63,56 @@ fn two_sites_with_the_same_role_report_it() {
 }
 
 #[test]
-fn nothing_is_stored_until_every_node_reads_the_format() {
+fn the_first_record_of_a_site_raises_its_store_to_the_minimum_format() {
+    let mut pair = Pair::new();
+    pair.hosts[EAST].disk.store = [(FORMAT_KEY.into(), "\0\0\0\x06".into())].into();
     for at in [EAST, WEST] {
-        let mut pair = started(|pair| pair.hosts[at].local.readable_format = FORMAT - 1);
-        pair.expect_problem(at, "upgrade");
-        assert!(pair.hosts[EAST].is_open && pair.hosts[at].disk.store.is_empty());
-        pair.change_local(at, |local| local.readable_format = FORMAT);
-        assert_eq!(
-            pair.hosts[at].disk.store[FORMAT_KEY],
-            FORMAT.to_be_bytes()[..]
-        );
-        pair.change_local(at, |local| local.readable_format = 1);
+        pair.restart(at);
+        pair.run(100);
+        let stored = &pair.hosts[at].disk.store[FORMAT_KEY];
+        assert_eq!(stored, &KEYSPACE_FORMAT_MIN.to_be_bytes()[..]);
+    }
+}
+
+/// Connects the sites and sends a message, while `at` receives states that report format 7.
+fn beside_format_7(at: usize, has_clock: bool) -> Pair {
+    let mut pair = Pair::attached();
+    pair.set_link(true);
+    pair.produce(EAST);
+    for _ in 0..200 {
+        if let Some(mut message) = pair.intercept(at) {
+            if let Some(Kind::State(state)) = &mut message.kind {
+                state.sender.as_mut().unwrap().readable_format = 7;
+                state.unix_ms *= u64::from(has_clock);
+            }
+            pair.step(at, Event::Received(message));
+        } else if !(pair.work(EAST) || pair.work(WEST) || pair.deliver(1 - at)) {
+            pair.tick();
+        }
+    }
+    pair
+}
+
+#[test]
+fn an_older_site_is_refused_by_name_until_it_is_upgraded() {
+    for (at, has_clock, other) in [
+        (EAST, false, "west"),
+        (EAST, true, "west"),
+        (WEST, false, "east"),
+    ] {
+        let mut pair = beside_format_7(at, has_clock);
+        pair.expect_problem(at, &format!("site {other} reads only keyspace format 7"));
+        pair.expect_problem(at, "upgrade that site to 0.5.0 first");
+        assert_ne!(pair.hosts[WEST].messages(), pair.hosts[EAST].messages());
+        assert!(pair.hosts[EAST].is_open);
+        pair.connect();
         assert_eq!(pair.check_converged(), EAST);
     }
+}
+
+#[test]
+fn a_primary_site_that_reports_an_older_format_for_an_absent_node_is_still_copied() {
+    assert_eq!(beside_format_7(WEST, true).check_converged(), EAST);
 }
 
 #[test]

@@ -127,8 +127,8 @@ fn a_refusal_leaves_the_broker_open() {
     check("disk space", |pair| {
         pair.change_local(WEST, |local| local.is_disk_full = true);
     });
-    check("format 8", |pair| {
-        pair.change_local(EAST, |local| local.used_format = 8);
+    check("format 99", |pair| {
+        pair.change_local(EAST, |local| local.used_format = 99);
     });
     check("s behind", |pair| {
         pair.step(WEST, Event::Writable(false));

@@ -18,7 +18,6 @@ use crate::broker::outbound::dead_letter::revived;
 use crate::broker::outbound::parking;
 use crate::broker::{Broker, LoadFor};
 use crate::history::Operator;
-use crate::keyspace::format;
 use crate::keyspace::message::Log;
 use crate::selector::{Redelivery, Selector, StringNumbers};
 use crate::state::discard::{DiscardReason, Removal, RemovalReason};
@@ -454,9 +453,7 @@ impl Broker {
         if !self.is_temporary(Target::Queue(key)) {
             self.outbox.touch_feed(key, &mut self.feeds[key]);
         }
-        if is_paused {
-            self.note_format(format::MODEL);
-        } else {
+        if !is_paused {
             self.serve_all(key, effects);
         }
         self.done(Progress {

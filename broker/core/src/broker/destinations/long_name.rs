@@ -4,7 +4,6 @@ use crate::api::address::{Address, DestinationKind};
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::compatibility::Difference;
-use crate::keyspace::format;
 use crate::util::names::long_bytes;
 
 /// In Java's modified UTF-8, a name of this length still fits an OpenWire string.
@@ -16,9 +15,7 @@ const LONG_NAMES_BYTES_MAX: usize = 64 << 20;
 impl Broker {
     /// The longest name of one topic, and the longest MQTT filter.
     pub(in crate::broker) fn topic_name_limit(&self) -> usize {
-        if self.limits.compatibility.selects(Difference::MqttLongTopic)
-            && self.may_write(format::RELEASE_0_3)
-        {
+        if self.limits.compatibility.selects(Difference::MqttLongTopic) {
             return LONG_NAME_BYTES_MAX.max(self.limits.name_bytes_max);
         }
         self.limits.name_bytes_max
@@ -35,8 +32,8 @@ impl Broker {
         self.limits.name_bytes_max
     }
 
-    /// Checks a new name against the limit on all long names, and notes the format that storing it needs.
-    pub(in crate::broker) fn admit_name(&mut self, name: &str) -> Result<(), Refusal> {
+    /// Checks a new name against the limit on all long names.
+    pub(in crate::broker) fn admit_name(&self, name: &str) -> Result<(), Refusal> {
         if long_bytes(name) == 0 || self.topic_name_limit() == self.limits.name_bytes_max {
             return Ok(());
         }
@@ -48,7 +45,6 @@ impl Broker {
                 cure: "use names of up to 1024 bytes, or remove unused subscriptions",
             });
         }
-        self.note_format(format::RELEASE_0_3);
         Ok(())
     }
 }

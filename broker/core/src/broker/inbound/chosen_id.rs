@@ -10,7 +10,6 @@ use replicamq_proto::store::v1::{Header, Message};
 
 use crate::api::command::{IdKind, Send};
 use crate::broker::Broker;
-use crate::keyspace::format;
 use crate::limits::identity::ID_PREFIX;
 use crate::message::header::ORIGINAL_ID;
 use crate::message::provenance::{
@@ -81,17 +80,14 @@ impl Broker {
 
     /// The digest under which a send is looked up and remembered. `plain` is that of its key alone.
     ///
-    /// Both forms are always looked up. An id that is stored alone, as release 0.1.0 does it, matches
-    /// any content until it is retired. An id that is stored with content keeps that form even while a
-    /// node is absent.
+    /// Both forms are looked up. An id that is stored alone, without content, matches any content until it is retired.
     pub(in crate::broker) fn effective_digest(
         &self,
         plain: Option<u128>,
         chosen: Option<ChosenId>,
     ) -> Option<u128> {
         let with_content = chosen.filter(|ChosenId { id, .. }| {
-            (!self.duplicates.contains(*id) || self.duplicates.has_content(*id))
-                && (self.may_write(format::RELEASE_0_2) || self.duplicates.contains_key(*id))
+            !self.duplicates.contains(*id) || self.duplicates.has_content(*id)
         });
         with_content.and_then(|one| one.with_content).or(plain)
     }
@@ -113,7 +109,6 @@ impl Broker {
         if chosen.with_content.is_none() {
             self.duplicates.remember_id(chosen.id);
         }
-        self.remember_both_forms(prepared, chosen);
         if is_taken {
             let id = self.next_message_id();
             prepared.encoded_bytes = rename(&mut prepared.message, &id);
@@ -123,36 +118,12 @@ impl Broker {
         }
     }
 
-    /// While an absent node may run release 0.1.0, a new id is stored alone for that node, and with its
-    /// content so that it does not match other messages here.
-    fn remember_both_forms(&mut self, prepared: &mut Prepared, chosen: ChosenId) {
-        let Some(with_content) = chosen
-            .with_content
-            .filter(|_| prepared.digest == Some(chosen.id))
-        else {
-            return;
-        };
-        if prepared.message.persistent {
-            for digest in [chosen.id, with_content] {
-                self.duplicates
-                    .remember_stored(digest, &mut self.outbox.encoder);
-            }
-            prepared.digest = None;
-        } else {
-            prepared.digest = Some(with_content);
-        }
-    }
-
     /// An id that is stored alone has matched a send, which counts as its resend. From now on the id is
     /// compared with its content, or a producer that always uses this id would never get a message through.
     fn retire(&mut self, chosen: ChosenId) {
-        if let Some(with_content) = chosen.with_content
-            && self.may_write(format::RELEASE_0_2)
-        {
-            for digest in [with_content, retirement(chosen.id)] {
-                self.duplicates
-                    .remember_stored(digest, &mut self.outbox.encoder);
-            }
+        if let Some(with_content) = chosen.with_content {
+            self.duplicates
+                .remember_stored(with_content, &mut self.outbox.encoder);
         }
     }
 
@@ -167,11 +138,6 @@ fn is_generated(id: &str) -> bool {
     let mut numbers = id.rsplit(':').take(3);
     id.starts_with(ID_PREFIX)
         || id.starts_with("ID:") && numbers.all(|it| it.parse::<i64>().is_ok())
-}
-
-/// The digest that marks a stored id as retired for releases 0.2.0 and 0.3.0. No content hashes to zero.
-fn retirement(id: u128) -> u128 {
-    digest_with_content(id, 0)
 }
 
 /// Returns the new encoded length.

@@ -9,7 +9,6 @@ use replicamq_proto::store::v1::Message;
 use crate::api::effect::Effect;
 use crate::broker::Broker;
 use crate::broker::subscriptions::retention::Retained;
-use crate::keyspace::format;
 use crate::keyspace::message::Log;
 use crate::message::priority::level;
 use crate::state::connection::Connection;
@@ -140,7 +139,6 @@ impl Broker {
         message: Message,
         encoded_bytes: usize,
     ) -> Safe {
-        self.note_format(format::of(&message));
         if self.limits.traces {
             self.spans
                 .storing(&message, self.outbox.number(), self.now_ms);
@@ -356,7 +354,6 @@ impl Broker {
             encoded_bytes,
             ..
         } = publication;
-        self.note_format(format::of(message));
         if self.limits.traces {
             self.spans
                 .storing(message, self.outbox.number(), self.now_ms);

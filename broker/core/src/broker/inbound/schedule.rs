@@ -15,8 +15,8 @@ use crate::api::refusal::Refusal;
 use crate::api::schedule::{Due, Repeat, Schedule};
 use crate::broker::{Broker, LoadFor};
 use crate::compatibility::{Compatibility, Difference};
+use crate::keyspace::kind_range;
 use crate::keyspace::schedule::{self, Job, Place, Record, TOTALS_KIND};
-use crate::keyspace::{format, kind_range};
 use crate::message::survey::checksum;
 use crate::state::agenda::overdue::Wait;
 use crate::state::agenda::{Leaving, Reading};
@@ -78,9 +78,6 @@ impl Broker {
                     "AMQ_SCHEDULED_CRON matches no time if a step selects its multiples, as in ActiveMQ: it is {error}"
                 ),
             })?;
-        }
-        if schedule.format() == format::RELEASE_0_2 {
-            self.require_format(format::RELEASE_0_2, "this cron expression")?;
         }
         let due = self.check_plan(&schedule, schedule.begin(self.now_ms), encoded_bytes)?;
         let waits = due.at_ms > self.now_ms || schedule.is_repeated();
@@ -160,7 +157,6 @@ impl Broker {
 
     /// A message begins to wait. There is room for it.
     pub(in crate::broker) fn put_off(&mut self, message: Message, plan: &Plan) -> Safe {
-        self.note_format(plan.schedule.format().max(format::of(&message)));
         if self.agenda.totals.next_job < FIRST_JOB_MIN {
             self.agenda.totals.next_job += self.broker_id().map_or(0, first_job);
         }

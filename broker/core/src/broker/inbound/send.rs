@@ -13,7 +13,6 @@ use crate::broker::inbound::route::Route;
 use crate::broker::inbound::schedule::is_errand;
 use crate::broker::mqtt::clear_packet_id;
 use crate::compatibility::{Compatibility, Difference};
-use crate::keyspace::format;
 use crate::message::provenance::{set_send_id, set_sender};
 use crate::message::view::{MessageView, StoredFormat};
 use crate::state::body::external_bytes;
@@ -40,9 +39,6 @@ impl Broker {
         mut send: Box<Send>,
         effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
-        if format::of(&send.message) == format::RELEASE_0_2 {
-            self.require_format(format::RELEASE_0_2, "an AMQP or MQTT message")?;
-        }
         self.name_own(connection, &mut send.message)?;
         if is_errand(&send.message) {
             return self.take_errand(connection, &send, effects);
@@ -296,11 +292,7 @@ impl Broker {
             bytes,
             taken_bytes: 0,
         };
-        let reserved = self.transaction_with_room(connection, id, more);
-        if reserved.is_err() && self.transactions[key].sends_bytes > self.limits.staging_bytes {
-            self.require_format(format::RELEASE_0_2, "a transaction of this size")?;
-        }
-        reserved?;
+        self.transaction_with_room(connection, id, more)?;
         self.hold_targets(&prepared);
         self.transactions[key].sends_bytes += bytes;
         self.transactions[key].sends.push(prepared);

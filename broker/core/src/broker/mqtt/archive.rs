@@ -11,7 +11,6 @@ use crate::api::effect::Effect;
 use crate::api::mqtt::Filter;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
-use crate::keyspace::format;
 use crate::keyspace::mqtt::{Part, SessionRecord, SubscriptionRecord, User};
 use crate::state::mqtt::Session;
 use crate::state::mqtt::retained::{PAGE_BYTES_MAX, PAGE_MESSAGES_MAX};
@@ -169,7 +168,6 @@ impl Broker {
         state: &wire::MqttSessionState,
     ) -> Result<Key<Session>, Refusal> {
         self.check_persistent_sessions()?;
-        self.note_format(format::RELEASE_0_2);
         let record = SessionRecord {
             client_id: client_id.to_owned(),
             is_persistent: true,

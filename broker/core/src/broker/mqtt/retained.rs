@@ -15,7 +15,6 @@ use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::access::may_read;
 use crate::compatibility::Difference;
-use crate::keyspace::format;
 use crate::keyspace::mqtt::retained_key;
 use crate::message::retain;
 use crate::state::mqtt::retained::{PAGE_BYTES_MAX, PAGE_MESSAGES_MAX};
@@ -38,15 +37,6 @@ pub(super) fn compacted(message: &Message) -> Message {
 
 fn is_deletion(message: &Message) -> bool {
     message.body.is_empty() && message.external_body.is_none()
-}
-
-/// The keyspace format that the retained message of a topic needs.
-pub(in crate::broker) fn retained_format(name: &str) -> u32 {
-    if long_bytes(name) > 0 {
-        format::RELEASE_0_3
-    } else {
-        format::RELEASE_0_2
-    }
 }
 
 impl Broker {
@@ -127,10 +117,8 @@ impl Broker {
     }
 
     fn store_retained(&mut self, key: Key<Topic>, message: &Message) -> Safe {
-        let format = retained_format(&self.topics[key].record.name);
         if self.is_temporary(Target::Topic(key))
             || self.topics[key].record.name.starts_with(ADVISORIES)
-            || !self.may_write(format)
         {
             return Safe::Now;
         }
@@ -146,12 +134,11 @@ impl Broker {
         }
     }
 
-    /// Replaces the retained message of a topic. The caller has checked [`retained_format`].
+    /// Replaces the retained message of a topic.
     pub(in crate::broker) fn put_retained(&mut self, name: &str, message: &Message) {
         // The deletion releases the body of the earlier message.
         self.delete_retained(name);
         if !is_deletion(message) {
-            self.note_format(retained_format(name));
             let mut message = message.clone();
             if long_bytes(name) > 0 {
                 message.destination = topic(name).to_string();

@@ -11,7 +11,6 @@ use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::access::denied;
 use crate::compatibility::Difference;
-use crate::keyspace::format;
 use crate::keyspace::mqtt::{Part, SessionRecord, User, WillRecord, session_key};
 use crate::policy::quota::Resource;
 use crate::state::connection::Connection;
@@ -60,7 +59,6 @@ impl Broker {
         open: Open,
         effects: &mut Vec<Effect>,
     ) -> Result<Safe, Refusal> {
-        self.require_format(format::RELEASE_0_2, "MQTT")?;
         let client_id = self.clients.connections[connection].client_id.clone();
         let client_id = client_id.ok_or(Refusal::ClientIdMissing)?;
         self.arm_restored();
@@ -70,7 +68,6 @@ impl Broker {
         let known = self.mqtt.by_client_id.get(&client_id).copied();
         self.check_open(connection, known, &open, effects)?;
         let will = open.will.map(|will| self.will_record(connection, will));
-        self.note_format(format::RELEASE_0_2);
 
         let resumed = known.and_then(|key| self.resume_or_end(key, open.clean_start, effects));
         let key = resumed.unwrap_or_else(|| {

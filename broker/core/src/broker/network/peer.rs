@@ -7,7 +7,6 @@ use crate::api::network::Bridge;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::access::denied;
-use crate::keyspace::format;
 use crate::keyspace::network::{self as keys, PeerRecord};
 use crate::state::connection::Connection;
 use crate::state::network::Remote;
@@ -137,7 +136,6 @@ impl Broker {
     }
 
     pub(super) fn put_peer(&mut self, peer: Key<Remote>) {
-        self.note_format(format::RELEASE_0_2);
         let Remote { number, record, .. } = &self.network.peers[peer];
         let key = keys::peer_key(*number);
         (self.outbox.encoder).put_encoded(&key, record, record.encoded_len());

@@ -348,9 +348,8 @@ impl Broker {
     }
 
     fn next_message(&mut self, key: Key<Feed>, lane: Lane, turn: Key<Subscription>) -> Next {
-        let is_delay_full =
-            self.feeds[key].failed.is_full(self.limits.failed_max) && !self.can_park(key);
-        let feed = &mut self.feeds[key];
+        let (feed, failed_max) = (&mut self.feeds[key], self.limits.failed_max);
+        let is_delay_full = feed.failed.is_full(failed_max) && !feed.failed.can_park(failed_max);
         if feed.weigh_marks(self.limits.durable_marks_max) {
             self.reached.note(reached::PRIORITIES, self.now_ms);
         }

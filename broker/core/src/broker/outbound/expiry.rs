@@ -60,7 +60,6 @@ impl Broker {
         let (now_ms, every_ms) = (self.now_ms, self.limits.expiry_interval_ms);
         if self.expiry.next_ms == 0 {
             self.expiry.first_ms = now_ms;
-            self.create_startup_destinations();
         }
         self.expiry.next_ms = now_ms.saturating_add(every_ms);
         let some = self.feeds.look_on(&mut self.expiry.next_feed, LOOKS_MAX);

@@ -18,7 +18,6 @@ use crate::broker::boot::Parked;
 use crate::broker::commit::read;
 use crate::broker::outbound::expiry::is_due;
 use crate::broker::{Broker, LoadFor};
-use crate::keyspace::format;
 use crate::keyspace::{NUMBER_MAX, failure};
 use crate::policy::Policy;
 use crate::state::connection::ranges::{DOUBT_MS, Order};
@@ -283,9 +282,8 @@ impl Broker {
         self.feeds[key].in_flight -= 1;
         if entry.held == Held::Stored
             && self.feeds[key].failed.is_full(self.limits.failed_max)
-            && self.can_park(key)
+            && self.feeds[key].failed.can_park(self.limits.failed_max)
         {
-            self.note_format(format::RELEASE_0_4);
             self.forget_failure(key, entry.sequence);
             let feed = (key, &mut self.feeds[key]);
             self.redeliveries
@@ -299,11 +297,6 @@ impl Broker {
             .insert((due_ms, key, entry.sequence));
         self.feeds[key].failed.hold(entry, due_ms);
         safe
-    }
-
-    pub(super) fn can_park(&self, key: Key<Feed>) -> bool {
-        self.may_write(format::RELEASE_0_4)
-            && self.feeds[key].failed.can_park(self.limits.failed_max)
     }
 
     pub(in crate::broker) fn parked_loaded(

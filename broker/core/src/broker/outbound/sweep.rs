@@ -20,7 +20,6 @@ use crate::broker::outbound::dead_letter::Cause;
 use crate::broker::outbound::expiry::LOOKS_MAX;
 use crate::broker::subscriptions::retention::Retained;
 use crate::broker::{Broker, LoadFor};
-use crate::keyspace::format;
 use crate::message::priority::level;
 use crate::state::connection::Source;
 use crate::state::entry::{Entry, Held, stored_cost};
@@ -374,9 +373,7 @@ impl Broker {
                 feed.backlog.swept_through(from, sequence + 1);
             }
             // An earlier message can hold the cursor back. Adjacent marks merge, so this adds at most one for each.
-            if has_marks_left || self.may_write(format::RELEASE_0_2) {
-                self.mark(key, sequence, &(sweep.finished_from..sequence + 1));
-            }
+            self.mark(key, sequence, &(sweep.finished_from..sequence + 1));
             self.release(key, retained);
             expired.push((sequence, message));
         }

@@ -7,7 +7,6 @@ use replicamq_proto::store::v1::Message;
 use crate::api::effect::Effect;
 use crate::broker::Broker;
 use crate::compatibility::Difference;
-use crate::keyspace::format;
 use crate::state::entry::cost;
 use crate::state::queue::feed::{Feed, Owner};
 use crate::state::topic::Topic;
@@ -20,7 +19,7 @@ impl Broker {
         let Owner::Durable(durable) = &self.feeds[key].owner else {
             return;
         };
-        if self.feeds[key].number < first_new || !self.may_write(format::RELEASE_0_2) {
+        if self.feeds[key].number < first_new {
             return;
         }
         let topic = durable.topic;

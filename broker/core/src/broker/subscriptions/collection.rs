@@ -13,7 +13,7 @@ use crate::broker::Broker;
 use crate::broker::advisory::is_meant;
 use crate::broker::subscriptions::durable::Terms;
 use crate::keyspace::collection::{self, Record};
-use crate::keyspace::{Damage, durable, format};
+use crate::keyspace::{Damage, durable};
 use crate::selector::{Selector, is_same_text};
 use crate::state::connection::{Connection, NewSubscription, Subscription};
 use crate::state::outbox::Safe;
@@ -105,10 +105,6 @@ impl Broker {
             left_ms: 0,
             owner: String::new(),
         };
-        self.note_format(format::COLLECTIONS);
-        if record.activemq_selector {
-            self.note_format(format::RELEASE_0_2);
-        }
         let number = self.numbers.collection;
         self.numbers.collection += 1;
         let key = self.add_collection(number, record, terms.selector.cloned());

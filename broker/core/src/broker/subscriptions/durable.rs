@@ -10,7 +10,7 @@ use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::boot::Beside;
 use crate::broker::subscriptions::recount::Recounts;
-use crate::keyspace::{durable, failure, format, mark};
+use crate::keyspace::{durable, failure, mark};
 use crate::selector::{Selector, is_same_text};
 use crate::state::connection::{Connection, Source};
 use crate::state::discard::DiscardReason;
@@ -141,10 +141,6 @@ impl Broker {
         name: &str,
         terms: Terms<'_>,
     ) -> Result<(), Refusal> {
-        if terms.has_activemq_selector() {
-            let feature = "a durable subscription with a selector in ActiveMQ's dialect";
-            self.require_format(format::RELEASE_0_2, feature)?;
-        }
         match known {
             Some(known) if self.is_in_use(known) => {
                 let name = name.to_owned();
@@ -199,13 +195,6 @@ impl Broker {
             pending: Some(0),
             ..record
         };
-        if record.activemq_selector {
-            self.note_format(format::RELEASE_0_2);
-        } else if record.no_local || record.shared {
-            self.note_format(format::MODEL);
-        } else if selector.is_some() {
-            self.note_format(format::SELECTORS);
-        }
         let beside = Beside {
             marks: Marks::default(),
             selector: selector.cloned(),

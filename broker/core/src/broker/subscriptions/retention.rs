@@ -9,16 +9,13 @@ use std::ops::Range;
 use replicamq_proto::store::v1::Message;
 
 use crate::broker::Broker;
+use crate::keyspace::mark;
 use crate::keyspace::message::Log;
-use crate::keyspace::{format, mark};
 use crate::state::queue::feed::{Feed, Owner};
 use crate::state::topic::Topic;
 use crate::state::topic::durables::Search;
 use crate::state::transaction::Target;
 use crate::util::slab::Key;
-
-/// A subscription with fewer marks gets single ones, which release 0.1.0 can read.
-const SINGLE_MARKS_MAX: usize = 64;
 
 /// A stored message of a topic.
 #[derive(Debug, Clone, Copy)]
@@ -93,8 +90,6 @@ impl Broker {
     /// Records that a subscription has finished `sequence`, unless its cursor has passed it.
     /// `finished` is an interval around the sequence in which it has no pending stored message.
     pub(in crate::broker) fn mark(&mut self, key: Key<Feed>, sequence: u64, finished: &Range<u64>) {
-        let may_merge = self.may_write(format::RELEASE_0_2);
-        let singles_max = SINGLE_MARKS_MAX.min(self.limits.durable_marks_max / 2);
         let feed = &mut self.feeds[key];
         feed.pass_skipped(key, &self.topics);
         // It may be the lowest itself: a new master has yet to read what was in a transaction.
@@ -103,18 +98,12 @@ impl Broker {
             return;
         };
         let (marks, encoder) = (&mut durable.marks, &mut self.outbox.encoder);
-        if !may_merge || self.formats.stored < format::RELEASE_0_2 && marks.len() < singles_max {
-            marks.insert(sequence..sequence + 1);
-            encoder.put(&mark::key(feed.number, sequence), &[]);
-            return;
-        }
         let (merged, replaced) = marks.merge(sequence, finished);
         for start in replaced {
             encoder.delete(&mark::key(feed.number, start));
         }
         let value = mark::value(merged.end);
         encoder.put(&mark::key(feed.number, merged.start), &value);
-        self.note_format(format::RELEASE_0_2);
     }
 
     /// A subscription has finished a stored message. Deletes the message unless another needs it.

@@ -13,10 +13,8 @@ use crate::broker::advisory::Change;
 use crate::broker::destinations::temporary;
 use crate::broker::subscriptions::durable::Terms;
 use crate::compatibility::Compatibility;
-use crate::keyspace::format;
 use crate::message::priority::LEVELS;
 use crate::policy::pending_max::PendingLimits;
-use crate::selector::limits::SELECTOR_BYTES_FORMAT_5;
 use crate::selector::{Selector, StringNumbers};
 use crate::state::connection::{Connection, NewSubscription, Source, Subscription};
 use crate::state::outbox::Safe;
@@ -133,18 +131,17 @@ impl Broker {
     }
 
     pub(in crate::broker) fn selector(
-        &mut self,
+        &self,
         subscribe: &Subscribe,
     ) -> Result<Option<Arc<Selector>>, Refusal> {
         let text = subscribe.selector.as_deref().unwrap_or_default();
-        self.selector_in(text, subscribe.durable.is_some(), self.limits.compatibility)
+        self.selector_in(text, self.limits.compatibility)
     }
 
     /// Parses a selector in a dialect, and checks it against the limits.
     pub(in crate::broker) fn selector_in(
-        &mut self,
+        &self,
         text: &str,
-        is_durable: bool,
         dialect: Compatibility,
     ) -> Result<Option<Arc<Selector>>, Refusal> {
         if text.len() > self.limits.selector_bytes_max {
@@ -153,13 +150,6 @@ impl Broker {
                 limit: self.limits.selector_bytes_max as u64,
                 cure: "shorten it, or raise selector_bytes_max",
             });
-        }
-        if is_durable && text.len() > SELECTOR_BYTES_FORMAT_5 {
-            self.require_format(
-                format::RELEASE_0_2,
-                "a durable subscription with a selector of this length",
-            )?;
-            self.note_format(format::RELEASE_0_2);
         }
         let parsed = Selector::parse_in(text, StringNumbers::Keep, dialect);
         let parsed = parsed.map_err(Refusal::InvalidSelector)?;

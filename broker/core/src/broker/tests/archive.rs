@@ -200,9 +200,6 @@ fn a_refused_batch_writes_no_message() {
     let other = durable("d", "/topic/t", "");
     assert!(refusal(&mut harness, request(&other, None, "a")).contains("delete it first"));
     assert_eq!(b"mtp".map(|kind| harness.stored(kind)), [0; 3]);
-    let mut older = Harness::with(Limits::default());
-    older.broker.set_cluster_format(5);
-    assert!(refusal(&mut older, request(&queue(), None, "a")).contains("upgrade"));
 }
 
 #[test]

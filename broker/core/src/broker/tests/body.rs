@@ -269,17 +269,3 @@ fn a_body_is_refused_when_the_store_is_overdrawn() {
     assert!(matches!(harness.refusals[..], [Refusal::Full { .. }]));
     assert_eq!(harness.chunks_left(), 0);
 }
-
-#[test]
-fn no_chunk_is_written_until_every_node_can_read_it() {
-    let mut harness = Harness::connected(Limits::default());
-    harness.broker.set_cluster_format(5);
-    harness.begin(A, 1);
-    harness.send_large("q", |send| send.transaction = Some(TransactionId(1)));
-    harness.commit_transaction(A, 1);
-    harness.run();
-    let refusals: Vec<String> = harness.refusals.iter().map(ToString::to_string).collect();
-    assert_eq!(refusals.len(), 2, "the send and the commit");
-    assert!(refusals[1].contains("upgrade"), "{refusals:?}");
-    assert_eq!(harness.stored(CHUNK_KIND), 0);
-}

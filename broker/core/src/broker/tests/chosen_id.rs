@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use replicamq_proto::store::v1::Message;
 
 use super::harness::*;
-use crate::keyspace::format;
+use crate::state::duplicate::{content_hash, digest_with_content};
 use crate::{IdKind, Limits, TransactionId};
 
 fn send_message(harness: &mut Harness, message: Message, transaction: Option<u64>) {
@@ -22,10 +22,20 @@ fn send(harness: &mut Harness, body: &str) {
     send_message(harness, message("q", body), None);
 }
 
-fn fail_over(harness: &mut Harness, cluster_format: u32) {
+fn fail_over(harness: &mut Harness) {
     harness.fail_over(0);
-    harness.broker.set_cluster_format(cluster_format);
     harness.connect_all();
+}
+
+/// Stores a message whose duplicate key is its id alone, as stores of format 5 hold it.
+fn send_without_content(harness: &mut Harness, body: &str) {
+    harness.send_with(A, message("q", body), |send| {
+        send.message.id = "1".to_owned();
+        send.duplicate_key = Some("1".to_owned());
+    });
+    harness.run();
+    let plain = harness.broker.digest("q", "1");
+    assert!(harness.broker.duplicates.contains(plain));
 }
 
 /// The ids in the queue, which must all differ.
@@ -44,9 +54,7 @@ fn only_the_same_content_is_a_duplicate() {
     for body in ["a", "b", "a", "b"] {
         send(&mut harness, body);
     }
-    assert!(harness.broker.formats.stored < format::RELEASE_0_2);
-    // The old master is absent, so the new one may not write the new format.
-    fail_over(&mut harness, format::COLLECTIONS);
+    fail_over(&mut harness);
     for body in ["a", "b", "c", "c"] {
         send(&mut harness, body);
     }
@@ -57,11 +65,8 @@ fn only_the_same_content_is_a_duplicate() {
 #[test]
 fn a_key_in_the_old_format_still_matches_a_resend() {
     let mut harness = Harness::connected(Limits::default());
-    harness.broker.set_cluster_format(format::COLLECTIONS);
-    send(&mut harness, "a");
-    let plain = harness.broker.digest("q", "1");
-    assert!(harness.broker.duplicates.contains(plain));
-    fail_over(&mut harness, format::RELEASE_0_2);
+    send_without_content(&mut harness, "a");
+    fail_over(&mut harness);
     send(&mut harness, "a");
     assert_eq!(ids(&mut harness), ["1"]);
 }
@@ -82,7 +87,7 @@ fn headers_count_but_not_their_order_the_expiry_or_the_connection() {
         }
         send_message(&mut harness, sent, None);
         assert_eq!(harness.depth("q"), depth);
-        fail_over(&mut harness, format::RELEASE_0_2);
+        fail_over(&mut harness);
     }
 }
 
@@ -129,15 +134,10 @@ fn a_label_is_replaced_but_never_discarded() {
 #[test]
 fn an_id_from_before_an_upgrade_matches_any_content_only_once() {
     let mut harness = Harness::connected(Limits::default());
-    harness.broker.set_cluster_format(5);
-    // Release 0.1.0 stores the id alone, like any other key.
-    harness.send_with(A, message("q", "first"), |send| {
-        send.duplicate_key = Some("1".to_owned());
-    });
-    harness.run();
-    fail_over(&mut harness, 6);
+    send_without_content(&mut harness, "first");
+    fail_over(&mut harness);
     send(&mut harness, "first");
-    fail_over(&mut harness, 6);
+    fail_over(&mut harness);
     for body in ["first", "second", "second", "third"] {
         send(&mut harness, body);
     }
@@ -146,10 +146,17 @@ fn an_id_from_before_an_upgrade_matches_any_content_only_once() {
 }
 
 #[test]
-fn an_id_may_be_reused_while_a_node_is_absent() {
+fn an_id_that_is_stored_in_both_forms_matches_only_its_content() {
     let mut harness = Harness::connected(Limits::default());
-    for bodies in [["a", "a"], ["b", "a"], ["b", "c"]] {
-        fail_over(&mut harness, format::COLLECTIONS);
+    send_without_content(&mut harness, "a");
+    let broker = &mut harness.broker;
+    let both = digest_with_content(broker.digest("q", "1"), content_hash(&message("q", "a")));
+    broker
+        .duplicates
+        .remember_stored(both, &mut broker.outbox.encoder);
+    harness.run();
+    for bodies in [["b", "a"], ["b", "c"]] {
+        fail_over(&mut harness);
         for body in bodies {
             send(&mut harness, body);
         }

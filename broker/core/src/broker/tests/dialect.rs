@@ -1,7 +1,6 @@
 //! Cron expressions and selectors in ActiveMQ's dialect, and what is stored when the mode changes.
 
 use super::harness::*;
-use crate::keyspace::format;
 use crate::{Compatibility, Cron, Limits, Schedule, TimeZone};
 
 const MINUTE_MS: u64 = 60_000;
@@ -158,24 +157,4 @@ fn a_stored_selector_keeps_its_dialect_and_its_messages() {
         };
         assert_eq!(harness.bodies(), expected, "{before:?}");
     }
-}
-
-#[test]
-fn what_an_older_node_would_misread_waits_for_its_upgrade() {
-    let mut harness = Harness::connected(Limits {
-        time_zone: None,
-        ..limits(Compatibility::ActiveMq)
-    });
-    harness.broker.set_cluster_format(format::COLLECTIONS);
-    schedule(&mut harness, "*/5 8-23 * * *");
-    assert_eq!(harness.refusals, []);
-    for line in ["0 12 * * ?", "0 8-24 * * *", "1-59/2 * * * *"] {
-        schedule(&mut harness, line);
-    }
-    subscribe_durably(&mut harness);
-    assert_eq!(harness.refusals.len(), 4);
-    assert!(!harness.broker.may_write(format::RELEASE_0_2));
-    harness.broker.set_cluster_format(format::RELEASE_0_2);
-    schedule(&mut harness, "0 12 * * ?");
-    assert_eq!(harness.broker.formats.stored, format::RELEASE_0_2);
 }

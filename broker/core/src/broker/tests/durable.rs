@@ -1,7 +1,7 @@
 //! Durable subscriptions: one stored log a topic, one cursor a subscription.
 
 use super::harness::*;
-use crate::keyspace::format;
+use crate::keyspace::mark;
 use crate::{Command, ConnectionId, DestinationKind, Limits, Receipt, Refusal};
 
 const T: &str = "/topic/t";
@@ -129,7 +129,7 @@ fn acknowledgements_out_of_order_survive_a_failover() {
         harness.accept(&delivered[index]);
     }
     harness.run();
-    assert_eq!(harness.stored(b'a'), 3);
+    assert_eq!(harness.stored(b'a'), 2);
     harness.fail_over(0);
     reconnect(&mut harness);
     durable(&mut harness, A, "s", 100);
@@ -146,31 +146,28 @@ fn acknowledgements_out_of_order_survive_a_failover() {
 }
 
 #[test]
-fn single_marks_ahead_of_one_open_message_are_bounded() {
+fn stored_marks_of_single_messages_are_read_even_at_their_limit() {
     let mut harness = harness(Limits {
         durable_marks_max: 5,
         ..Limits::default()
     });
-    harness.broker.set_cluster_format(format::COLLECTIONS);
-    durable(&mut harness, A, "s", 2);
+    durable(&mut harness, A, "s", 1);
     harness.run();
     send_numbers(&mut harness, 0..50);
     harness.run();
     let first = harness.deliveries.pop_front().unwrap();
-    for _ in 0..5 {
-        let delivery = harness.deliveries.pop_front().unwrap();
-        harness.accept(&delivery);
-        harness.run();
+    // A mark without a value covers one message.
+    for sequence in 1..6 {
+        let key = mark::key(0, sequence).to_vec();
+        harness.store.insert(key.into(), Vec::new().into());
     }
-    assert!(harness.deliveries.is_empty());
-    assert_eq!(harness.stored(b'a'), 5);
-    // The same after a failover: the oldest comes first, and then the others.
     harness.fail_over(0);
     reconnect(&mut harness);
     durable(&mut harness, A, "s", 2);
     harness.run();
     let again = harness.deliveries.pop_front().unwrap();
     assert_eq!((body(&again), again.redelivered), (body(&first), true));
+    assert!(harness.deliveries.is_empty());
     harness.accept(&again);
     for number in 6..50 {
         harness.run();

@@ -1,31 +1,52 @@
-//! Messages in the AMQP and MQTT formats.
+//! The format of the keyspace, and messages in the AMQP format.
 
 use replicamq_proto::store::v1::{BodyType, Format, Message};
 
 use super::harness::*;
 use crate::Limits;
-use crate::keyspace::format;
+use crate::keyspace::format::{self, MINIMUM};
+
+fn stored_format(harness: &Harness) -> u32 {
+    let key = [format::KIND];
+    format::parse(&key, &harness.store[&key[..]]).unwrap()
+}
 
 #[test]
-fn a_new_format_waits_until_every_node_can_read_it() {
-    for stored in [Format::Amqp, Format::Mqtt] {
-        let mut harness = Harness::connected(Limits::default());
-        let sent = Message {
-            format: stored.into(),
-            ..message("q", "x")
-        };
-        harness.broker.set_cluster_format(format::COLLECTIONS);
-        harness.send_with(A, sent.clone(), |_| {});
-        let refusal = harness.refusals.pop().unwrap().to_string();
-        assert!(refusal.contains("upgrade"), "{refusal}");
-
-        harness.broker.set_cluster_format(format::RELEASE_0_2);
-        harness.send_with(A, sent, |_| {});
-        harness.run();
+fn the_first_batch_raises_any_store_to_the_minimum_format() {
+    for earlier in [None, Some(5_u32), Some(7)] {
+        let mut harness = Harness::with(Limits::default());
+        let record =
+            earlier.map(|it| (vec![format::KIND].into(), it.to_be_bytes().to_vec().into()));
+        harness.store.extend(record);
         harness.fail_over(0);
-        assert_eq!(harness.depth("q"), 1);
-        assert_eq!(harness.broker.formats.stored, format::RELEASE_0_2);
+        harness.fail_over(1);
+        assert_eq!(stored_format(&harness), MINIMUM);
+        assert!(!harness.broker.has_batch(), "it is recorded once");
     }
+}
+
+#[test]
+fn a_newer_format_waits_until_every_node_can_read_it_and_then_stays_writable() {
+    let mut harness = Harness::with(Limits::default());
+    let require = |harness: &mut Harness, cluster| {
+        let broker = &mut harness.broker;
+        broker.set_cluster_format(cluster);
+        let batch = &mut broker.outbox.encoder;
+        let outcome = broker
+            .formats
+            .require_format(MINIMUM + 1, "a feature", batch);
+        harness.run();
+        (outcome, stored_format(harness))
+    };
+    let (outcome, stored) = require(&mut harness, MINIMUM);
+    let refusal = outcome.unwrap_err().to_string();
+    assert!(
+        refusal.contains("a feature needs keyspace format 9"),
+        "{refusal}"
+    );
+    assert_eq!(stored, MINIMUM);
+    assert_eq!(require(&mut harness, MINIMUM + 1), (Ok(()), MINIMUM + 1));
+    assert_eq!(require(&mut harness, MINIMUM), (Ok(()), MINIMUM + 1));
 }
 
 #[test]

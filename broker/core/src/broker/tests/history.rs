@@ -82,6 +82,16 @@ fn with_purged_messages() -> Harness {
 }
 
 #[test]
+fn recording_starts_whatever_format_the_cluster_reports() {
+    let mut harness = Harness::connected(recording());
+    harness.broker.set_cluster_format(5);
+    harness.send(A, "/queue/q", "a");
+    harness.operate(&operation(Action::Delete));
+    harness.run();
+    assert_eq!(entries(&harness).len(), 1);
+}
+
+#[test]
 fn the_size_limit_applies_without_waiting_for_a_tick() {
     let settings = Settings {
         history_ms: Some(DAY_MS),

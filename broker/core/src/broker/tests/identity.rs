@@ -1,7 +1,6 @@
 //! The broker id is stored once, and advisories name the broker.
 
 use super::harness::*;
-use crate::keyspace::format;
 use crate::message::header::header;
 use crate::{Identity, Limits, Receipt};
 
@@ -17,7 +16,7 @@ pub(super) fn identified(seed: u128) -> Limits {
 }
 
 #[test]
-fn the_id_is_stored_once_in_the_first_format() {
+fn the_id_is_stored_once() {
     let mut harness = Harness::with(identified(u128::MAX));
     // The largest numbers that the .NET client parses.
     let id = format!(
@@ -29,7 +28,6 @@ fn the_id_is_stored_once_in_the_first_format() {
     );
     assert_eq!(harness.broker.broker_id(), Some(&*id));
     harness.run();
-    assert_eq!(harness.stored(format::KIND), 0);
     harness.limits = identified(7);
     harness.fail_over(0);
     assert_eq!(harness.broker.broker_id(), Some(&*id));

@@ -530,22 +530,16 @@ fn an_operator_deletes_only_offline_sessions() {
 }
 
 #[test]
-fn sessions_are_refused_over_the_limit_and_in_a_mixed_cluster() {
+fn sessions_are_refused_over_the_limit() {
     let mut harness = Harness::with(Limits {
         durables_max: 1,
         ..Limits::default()
     });
-    harness.broker.set_cluster_format(5);
-    assert_eq!(harness.open_as(A, ("a", None), CLEAN), None);
-    harness.broker.set_cluster_format(6);
     harness.open(B, "b", persistent());
     assert_eq!(harness.open_as(C, ("c", None), persistent()), None);
     assert!(matches!(
         harness.refusals[..],
-        [
-            Refusal::Unfit { .. },
-            Refusal::LimitReached { limit: 1, .. }
-        ]
+        [Refusal::LimitReached { limit: 1, .. }]
     ));
     assert!(harness.open(D, "b", persistent()));
 }

@@ -480,22 +480,6 @@ fn a_duplicate_name_is_reported_and_does_not_stop_forwarding() {
 }
 
 #[test]
-fn a_cluster_with_an_older_node_refuses_a_bridge() {
-    let mut net = Net::new(2);
-    net.brokers[0].broker.set_cluster_format(5);
-    net.join(0, 1);
-    assert!(
-        net.brokers[0].refusals[0]
-            .to_string()
-            .contains("a network bridge needs keyspace format 6")
-    );
-    assert_eq!(
-        net.brokers[0].stored(crate::keyspace::network::PEER_KIND),
-        0
-    );
-}
-
-#[test]
 fn the_selector_of_a_durable_subscription_applies_once_the_list_is_complete() {
     let mut net = Net::new(2);
     net.brokers[1].connect_durable("/topic/t");

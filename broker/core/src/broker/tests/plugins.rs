@@ -2,9 +2,8 @@
 
 use super::forward::{forward, rule, with_rules};
 use super::harness::*;
-use crate::keyspace::format;
 use crate::message::header::header;
-use crate::{DeliveryMode, Disposition, Limits, Rule};
+use crate::{DeliveryMode, Disposition, Rule};
 
 fn names(harness: &Harness) -> Vec<String> {
     let all = harness.broker.destinations().into_iter();
@@ -115,16 +114,4 @@ fn startup_destinations_exist_before_any_client_and_stay() {
     }
     assert_eq!(names(&harness), ["q", "r", "t"]);
     harness.send_region("r", "eu");
-}
-
-#[test]
-fn a_startup_destination_does_not_raise_the_format_of_a_mixed_cluster() {
-    for (cluster, count) in [(format::COLLECTIONS, 0), (format::RELEASE_0_2, 1)] {
-        let limits: Limits = with_rules([startup("a.#")]);
-        let mut harness = Harness::with(limits);
-        harness.broker.set_cluster_format(cluster);
-        harness.tick(2_000);
-        assert_eq!(names(&harness).len(), count);
-        assert!(harness.broker.formats.stored <= cluster);
-    }
 }

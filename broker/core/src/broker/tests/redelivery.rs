@@ -265,10 +265,14 @@ fn operators_remove_parked_and_due_messages() {
 }
 
 #[test]
-fn beside_an_earlier_release_new_messages_wait_at_the_limit() {
-    let mut harness = beyond_the_limit("q");
-    harness.broker.set_cluster_format(7);
-    assert_eq!(reject_all(&mut harness), 6);
+fn new_messages_wait_once_no_more_redeliveries_can_be_parked() {
+    let limits = Limits {
+        failed_max: 1,
+        ..waiting()
+    };
+    // The bitmaps cover 25 times 64 messages.
+    let mut harness = with_messages("q", limits, 1_600, 3);
+    assert!((1_536..1_600).contains(&reject_all(&mut harness)));
     assert_eq!(after(&mut harness, 99), []);
     assert!(
         harness.broker.totals().reached_limits[0]
@@ -281,7 +285,13 @@ fn beside_an_earlier_release_new_messages_wait_at_the_limit() {
         harness.run();
     }
     assert_eq!((harness.depth("q"), harness.stored(b'm')), (0, 0));
-    assert!(harness.broker.formats.stored < 8);
+}
+
+#[test]
+fn redeliveries_are_parked_whatever_format_the_cluster_reports() {
+    let mut harness = beyond_the_limit("q");
+    harness.broker.set_cluster_format(5);
+    assert_eq!(reject_all(&mut harness), 150);
 }
 
 #[test]

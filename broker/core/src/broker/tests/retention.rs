@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use prost::Message as _;
 
 use super::harness::*;
-use crate::keyspace::{durable, format, topic};
+use crate::keyspace::{durable, topic};
 use crate::state::entry::cost;
 use crate::{Command, ConnectionId, DestinationKind, Limits};
 
@@ -130,16 +130,6 @@ fn an_unacknowledged_message_holds_back_neither_delivery_nor_deletion() {
     harness.fail_over(0);
     assert_stored(&harness, 1);
     assert_eq!(depths(&harness), [1, 1]);
-}
-
-#[test]
-fn ranges_of_marks_wait_until_every_node_can_read_them() {
-    let mut harness = offline(few_marks(), 2);
-    harness.broker.set_cluster_format(format::COLLECTIONS);
-    assert_eq!(consume_behind_one(&mut harness), 10);
-    let mut marks = harness.store.iter().filter(|(key, _)| key[0] == b'a');
-    assert!(marks.all(|(_, value)| value.is_empty()));
-    assert!(harness.broker.formats.stored < format::RELEASE_0_2);
 }
 
 #[test]

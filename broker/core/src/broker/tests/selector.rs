@@ -313,15 +313,6 @@ fn another_selector_begins_a_durable_subscription_anew() {
     assert_eq!(harness.got(B), ["fire"], "what it had is forgotten");
 }
 
-/// An older build would deliver to it what it does not select.
-#[test]
-fn a_durable_selector_is_noted_in_the_format_of_the_store() {
-    let harness = with_durable(None);
-    assert_eq!(harness.stored(b'V'), 0);
-    let harness = with_durable(Some("red"));
-    assert_eq!(harness.stored(b'V'), 1);
-}
-
 #[test]
 fn a_selector_that_does_not_parse_is_refused_and_makes_nothing() {
     let mut harness = Harness::connected(Limits::default());

@@ -169,19 +169,6 @@ proptest! {
 }
 
 #[test]
-fn stamps_wait_for_their_format() {
-    let mut harness = Harness::connected(Limits::default());
-    harness.broker.set_cluster_format(site::FORMAT - 1);
-    assert_eq!(harness.pair(), "");
-    harness.broker.set_cluster_format(site::FORMAT);
-    assert_ne!(harness.pair(), "");
-    assert_eq!(
-        harness.store[site::FORMAT_KEY],
-        site::FORMAT.to_be_bytes()[..]
-    );
-}
-
-#[test]
 fn stamps_do_not_count_toward_the_size_of_a_queue() {
     let sizes = [false, true].map(|is_paired| {
         let mut harness = Harness::connected(Limits::default());

@@ -161,17 +161,3 @@ fn a_transaction_beyond_a_limit_is_refused_with_the_key_and_commits_nothing() {
         assert!(matches!(refusal, Refusal::LimitReached { cure, .. } if cure.ends_with(key)));
     }
 }
-
-#[test]
-fn nothing_is_staged_until_every_node_can_read_it() {
-    let mut harness = Harness::connected(Limits {
-        transaction_bytes_max: 100_000,
-        ..staging().limits
-    });
-    harness.broker.set_cluster_format(5);
-    harness.begin(A, 1);
-    harness.send_many();
-    harness.run();
-    assert_eq!(harness.stored(SEND_KIND), 0);
-    assert!(harness.refusals[0].to_string().contains("upgrade"));
-}

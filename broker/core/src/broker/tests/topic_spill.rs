@@ -268,19 +268,13 @@ fn a_dropping_spill_gives_way_to_producers() {
 
 #[test]
 fn without_a_usable_store_topics_drop_or_block() {
-    let faults: [fn(&mut Harness); 2] = [
-        |it| it.broker.set_cluster_format(5),
-        |it| it.broker.set_disk_shortage(Some(SHORTAGE)),
-    ];
-    for fault in faults {
-        for (settings, blocks) in [(Settings::default(), false), (blocking(0), true)] {
-            let mut harness = subscribed(tight(">", settings), T, plain);
-            fault(&mut harness);
-            harness.burst(T, 0..MANY);
-            assert_eq!(harness.waiting.contains_key(&B), blocks);
-            assert_eq!(harness.stored(SEND_KIND), 0);
-            assert_eq!(harness.read_all(A) == first_and(1..MANY), blocks);
-        }
+    for (settings, blocks) in [(Settings::default(), false), (blocking(0), true)] {
+        let mut harness = subscribed(tight(">", settings), T, plain);
+        harness.broker.set_disk_shortage(Some(SHORTAGE));
+        harness.burst(T, 0..MANY);
+        assert_eq!(harness.waiting.contains_key(&B), blocks);
+        assert_eq!(harness.stored(SEND_KIND), 0);
+        assert_eq!(harness.read_all(A) == first_and(1..MANY), blocks);
     }
 }
 

@@ -112,33 +112,6 @@ fn a_program_may_do_without_a_time() {
 }
 
 #[test]
-fn the_store_says_so_if_an_earlier_build_would_misread_it() {
-    let format = |harness: &Harness| harness.store.get(&b"V"[..]).map(|value| value[3]);
-    let mut harness = Harness::connected(Limits::default());
-    harness.send(A, "q", "x");
-    harness.send_with(A, typed("/topic/t"), |_| {});
-    let volatile = Message {
-        persistent: false,
-        ..typed("q")
-    };
-    harness.send_with(A, volatile, |_| {});
-    harness.run();
-    assert_eq!(format(&harness), None, "none of them is stored");
-    harness.send_with(A, typed("q"), |_| {});
-    harness.run();
-    assert_eq!(format(&harness), Some(4));
-    let mut harness = Harness::connected(Limits::default());
-    harness.send_with(A, typed("q"), |send| {
-        send.schedule = Some(Schedule {
-            delay_ms: 1_000,
-            ..Schedule::default()
-        });
-    });
-    harness.run();
-    assert_eq!(format(&harness), Some(4));
-}
-
-#[test]
 fn they_say_what_is_to_become_of_the_schedule() {
     let mut harness = Harness::connected(Limits::default());
     for delay_ms in [1_000, 2_000, 3_000] {

@@ -11,7 +11,6 @@ use crate::api::ids::{ConnectionId, Receipt, TransactionId};
 use crate::api::refusal::{BranchFault, Refusal};
 use crate::broker::Broker;
 use crate::keyspace::branch::{self, Part, Record};
-use crate::keyspace::format;
 use crate::message::xid::Xid;
 use crate::state::connection::behavior::OnIncompleteBranch;
 use crate::state::connection::flow::Place;
@@ -267,8 +266,6 @@ impl Broker {
         key: Key<Transaction>,
     ) -> Safe {
         let user = self.new_owner(connection);
-        let transaction = &self.transactions[key];
-        self.note_format(format_of(transaction));
         let staged = self.transactions[key].staged.take();
         if let Some(staged) = &staged {
             self.put_staged_record(staged, false);
@@ -525,21 +522,6 @@ fn decided(is_commit: bool) -> BranchFault {
         BranchFault::Committed
     } else {
         BranchFault::RolledBack
-    }
-}
-
-/// The rest of what is in a branch is in the store already.
-fn format_of(transaction: &Transaction) -> u32 {
-    let sends = transaction.sends.iter();
-    let formats = sends.map(|prepared| {
-        let planned = prepared.plan.as_ref().map(|plan| plan.schedule.format());
-        format::of(&prepared.message).max(planned.unwrap_or(format::FIRST))
-    });
-    let has_expired = |one: &Acknowledged| one.disposition == Disposition::Expired;
-    if transaction.acknowledged.iter().any(has_expired) {
-        formats.fold(format::OPENWIRE, u32::max)
-    } else {
-        formats.fold(format::MODEL, u32::max)
     }
 }
 

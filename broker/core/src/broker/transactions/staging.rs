@@ -16,8 +16,8 @@ use crate::api::refusal::Refusal;
 use crate::broker::transactions::branch::sent;
 use crate::broker::{Broker, LoadFor};
 use crate::keyspace::branch::Part;
+use crate::keyspace::parse_wide_pair;
 use crate::keyspace::staged::{self, Record};
-use crate::keyspace::{format, parse_wide_pair};
 use crate::state::connection::flow::Place;
 use crate::state::discard::DiscardReason;
 use crate::state::outbox::Safe;
@@ -94,7 +94,6 @@ impl Broker {
         let is_crowded = self.memory.transactions > limit.saturating_mul(8) && held > limit / 64;
         (transaction.staged.is_some() || send.template.is_some() || held > limit || is_crowded)
             && !self.is_temporary(send.target)
-            && self.may_write(format::RELEASE_0_2)
     }
 
     /// Writes a send to the store, after the earlier sends that the transaction still holds in memory.
@@ -115,7 +114,6 @@ impl Broker {
     }
 
     fn begin_staging(&mut self, key: Key<Transaction>) -> Staged {
-        self.note_format(format::RELEASE_0_2);
         let mut staged = Staged {
             number: self.staging.reserve_number(),
             ..Staged::default()
@@ -138,9 +136,6 @@ impl Broker {
     }
 
     fn put_staged(&mut self, staged: &mut Staged, send: &Prepared) {
-        if send.template.is_some() {
-            self.note_format(format::RELEASE_0_3);
-        }
         let (part, key) = (sent(send), staged::send_key(staged.number, staged.sends));
         let bytes = part.encoded_len();
         self.outbox.encoder.insert_encoded(&key, &part, bytes);

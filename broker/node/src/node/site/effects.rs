@@ -60,10 +60,6 @@ impl Node {
             }
             Output::Drain => self.begin_handover(Purpose::Switchover, DRAIN_MS, now, effects),
             Output::Close => self.close_broker(effects),
-            Output::FormatRaised => {
-                term.has_raised_format = true;
-                self.apply_cluster_format();
-            }
             Output::Send(message) => effects.push(Effect::Site(SiteEffect::Send(message.into()))),
             Output::DropLink => effects.push(Effect::Site(SiteEffect::DropLink)),
             Output::Answer { id, result } => effects.push(Effect::Site(SiteEffect::Answer {

@@ -1,6 +1,6 @@
 //! Turns the node's events into inputs of the site's state machine.
 
-use replicamq_core::{Broker, KEYSPACE_FORMAT};
+use replicamq_core::Broker;
 use replicamq_quorum::{Effect as QuorumEffect, Entry, Sequence};
 use replicamq_site::{Event, Local, Refusal};
 
@@ -118,10 +118,10 @@ impl Node {
     }
 
     fn changed_local(&mut self) -> Option<Local> {
-        let used_format = self.broker().map_or(0, Broker::used_format);
+        let used_format = self.broker().map_or(0, Broker::stored_format);
+        // A member whose format is unknown reads at least that of the store.
+        let readable_format = used_format.max(self.cluster_format());
         let term = self.site.term.as_mut()?;
-        // An absent member counts as an old release, but no member can be older than the store's format.
-        let readable_format = used_format.max(self.cluster_format.unwrap_or(KEYSPACE_FORMAT));
         let is_disk_full = self.disk_shortage.is_some();
         let last = term.local.as_ref();
         let last = last.map(|it| (it.readable_format, it.used_format, it.is_disk_full));

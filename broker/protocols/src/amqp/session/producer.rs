@@ -249,7 +249,7 @@ impl Session {
             self.grant_credit(link, write);
             return Ok(());
         }
-        let may_stream = was_streaming || (self.may_chunk && self.unfinished.streaming.is_none());
+        let may_stream = was_streaming || self.unfinished.streaming.is_none();
         if let Err(error) = self.add_payload(&mut delivery, payload, may_stream) {
             if error.condition == condition::MESSAGE_SIZE_EXCEEDED {
                 self.spoil(delivery.sent.transaction, &error);

@@ -137,7 +137,6 @@ impl Wire {
         self.input.extend_from_slice(bytes);
         loop {
             self.session.set_unix_ms(UNIX_MS + self.now_ms);
-            self.session.allow_chunks(true);
             self.flow = (self.session).receive(&mut self.input, self.now_ms, &mut self.out);
             self.commands.append(&mut self.out.commands);
             if let Some(effect) = self.session.take_deferred() {

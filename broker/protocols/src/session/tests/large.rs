@@ -4,7 +4,7 @@ use replicamq_core::{BodyStep, CHUNK_BYTES, ConnectionId};
 
 use super::*;
 
-fn connected(may_chunk: bool) -> Talk {
+fn connected() -> Talk {
     let mut config = SessionConfig::default();
     config.stomp.limits.body_bytes_max = 40 << 20;
     let mut talk = Talk {
@@ -23,7 +23,6 @@ fn connected(may_chunk: bool) -> Talk {
     talk.session
         .effect(&accepted, START_MS, &mut talk.out.write);
     talk.gets();
-    talk.session.allow_chunks(may_chunk);
     talk
 }
 
@@ -31,7 +30,7 @@ fn connected(may_chunk: bool) -> Talk {
 fn a_body_is_cut_at_the_same_places_however_it_arrives() {
     for has_length in [false, true] {
         for read_bytes in [70_001, usize::MAX] {
-            let mut talk = connected(true);
+            let mut talk = connected();
             for bytes in [
                 CHUNK_BYTES,
                 CHUNK_BYTES + 1,
@@ -68,9 +67,9 @@ fn a_body_is_cut_at_the_same_places_however_it_arrives() {
 }
 
 #[test]
-fn without_chunks_a_body_that_would_need_them_is_refused_unread() {
-    let mut talk = connected(false);
-    talk.says(b"SEND\ndestination:q\ncontent-length:40000000\n\n");
+fn a_large_body_of_another_frame_is_refused_unread() {
+    let mut talk = connected();
+    talk.says(b"BEGIN\ntransaction:t\ncontent-length:40000000\n\n");
     let error = talk.gets();
-    assert!(error.contains("has not been upgraded"), "{error}");
+    assert!(error.contains("only SEND"), "{error}");
 }

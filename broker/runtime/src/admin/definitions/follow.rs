@@ -133,10 +133,10 @@ impl AdminHandle {
         Ok(())
     }
 
-    /// Fails unless this node is master. Does nothing if the store has definitions, or its format is held back.
+    /// Fails unless this node is master. Does nothing if the store has definitions.
     pub(super) async fn store_first_definitions(&self) -> Result<(), AdminError> {
-        let may_store = self.query(|it| Ok(it.may_store_definitions())).await?;
-        let (true, Basis::First(first)) = (may_store, self.effective().basis) else {
+        self.query(|_| Ok(())).await?;
+        let Basis::First(first) = self.effective().basis else {
             return Ok(());
         };
         let system = self.acting_for(Caller::system("system", None));

@@ -114,7 +114,6 @@ impl AdminHandle {
     ) -> Result<u64, AdminError> {
         let _turn = self.shared.reloader.turn.lock().await;
         let (own, version) = (self.own_config(), expected_version.saturating_add(1));
-        let feature_after_0_3 = definitions.feature_after_0_3();
         let prepared = off_thread(move || {
             let document = Document::of(version, &definitions)?;
             let text = document.stored.document.clone();
@@ -123,7 +122,6 @@ impl AdminHandle {
         let (document, (effective, sources)) = prepared.await.map_err(|it| refused(&it))?;
         let new = NewDefinitions {
             replaces: expected_version,
-            feature_after_0_3,
             document,
             user: shortened(self.caller.label()),
             summary: shortened(summary),

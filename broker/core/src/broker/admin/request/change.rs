@@ -2,7 +2,7 @@
 
 use crate::api::address::DestinationKind;
 use crate::api::admin::{Destination, Failure};
-use crate::api::command::{Command, Subscribe};
+use crate::api::command::Subscribe;
 use crate::api::effect::Effect;
 use crate::api::ids::{ConnectionId, SubscriptionId};
 use crate::api::refusal::Refusal;
@@ -31,10 +31,6 @@ impl Broker {
         let text = destination.to_string();
         let address = self.parse(&text)?;
         if self.existing(destination).is_err() {
-            self.check_name_syntax(&Command::Create {
-                address: text.clone(),
-                receipt: None,
-            })?;
             self.check_destinations()?;
             self.check_welcome(address)?;
             match address.kind {

@@ -6,7 +6,6 @@ use super::{Read, Step};
 use crate::api::admin::{Failure, NewDefinitions, Revision, StoredDefinitions};
 use crate::broker::Broker;
 use crate::keyspace::definitions::earlier_key;
-use crate::keyspace::format;
 
 impl Broker {
     /// The last committed version of the definitions.
@@ -20,22 +19,11 @@ impl Broker {
         revisions.range(..=self.definitions().version).rev()
     }
 
-    /// Whether every member of the cluster can read stored definitions.
-    pub fn may_store_definitions(&self) -> bool {
-        self.may_write(format::RELEASE_0_3)
-    }
-
     pub(super) fn put_definitions(&mut self, new: NewDefinitions) -> Result<u64, Failure> {
-        self.require_format(format::RELEASE_0_3, "storing definitions")?;
         let committed = self.outbox.committed();
         if !self.admin.definitions.is_current(new.replaces, committed) {
             return Err(Failure::Outdated(new.replaces));
         }
-        if let Some(feature) = new.feature_after_0_3 {
-            self.require_format(format::RELEASE_0_4, feature)?;
-            self.note_format(format::RELEASE_0_4);
-        }
-        self.note_format(format::RELEASE_0_3);
         let revision = Revision {
             time_ms: self.now_ms,
             user: new.user,

@@ -21,7 +21,6 @@ use crate::api::admin::{Destination, Failure};
 use crate::api::effect::Effect;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
-use crate::keyspace::format;
 use crate::keyspace::import::Record;
 use crate::message::view::{MessageView, StoredFormat};
 use crate::state::connection::Source;
@@ -67,7 +66,6 @@ impl Broker {
         mut request: ImportRequest,
         effects: &mut Vec<Effect>,
     ) -> Result<ImportResponse, Failure> {
-        self.require_format(format::RELEASE_0_2, "an import")?;
         let target = request.target.take().unwrap_or_default();
         self.check_import(&request, &target)?;
         self.admin
@@ -184,7 +182,7 @@ impl Broker {
         arrivals: Vec<Arrival>,
         effects: &mut Vec<Effect>,
     ) -> Result<Written, Failure> {
-        let written = match target.kind() {
+        Ok(match target.kind() {
             TargetKind::Queue => self.import_to_queue(&target.name, arrivals)?,
             TargetKind::Durable => self.import_to_durable(target, arrivals)?,
             TargetKind::Scheduled => self.import_jobs(arrivals)?,
@@ -193,9 +191,7 @@ impl Broker {
             }
             TargetKind::Retained => self.import_retained(arrivals)?,
             TargetKind::Unspecified => return Err(super::export::unknown_kind()),
-        };
-        self.note_format(format::RELEASE_0_2);
-        Ok(written)
+        })
     }
 
     fn import_to_queue(&mut self, name: &str, arrivals: Vec<Arrival>) -> Result<Written, Failure> {

@@ -9,7 +9,6 @@ use crate::api::effect::{Effect, Note};
 use crate::broker::Broker;
 use crate::broker::advisory::Fate;
 use crate::broker::outbound::dead_letter::Cause;
-use crate::keyspace::format;
 use crate::limits::Limits;
 use crate::policy::Policy;
 use crate::policy::pending_max::{PendingLimits, PendingMax};
@@ -337,7 +336,7 @@ impl Broker {
     }
 
     fn may_store_spills(&self) -> bool {
-        self.flow.disk_shortage.is_none() && self.may_write(format::RELEASE_0_2)
+        self.flow.disk_shortage.is_none()
     }
 
     fn spill_index_bytes_max(&self) -> u64 {

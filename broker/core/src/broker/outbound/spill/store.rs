@@ -6,7 +6,6 @@ use bytes::Bytes;
 
 use crate::api::effect::{Effect, LoadRequest};
 use crate::broker::{Broker, LoadFor};
-use crate::keyspace::format;
 use crate::state::entry::cost;
 use crate::state::spill::Subscriber;
 
@@ -49,10 +48,8 @@ impl Broker {
         }
         while self.spills.log.unwritten_bytes > self.limits.volatile_queue_bytes_max
             && !self.is_batch_full()
-            && self.may_write(format::RELEASE_0_2)
         {
             if self.spills.log.number.is_none() {
-                self.note_format(format::RELEASE_0_2);
                 self.spills.log.number = Some(self.staging.reserve_number());
             }
             self.spills.log.write_oldest(&mut self.outbox);

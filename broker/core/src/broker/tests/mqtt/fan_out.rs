@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::broker::tests::forward::{forward, with_rules};
-use crate::keyspace::{format, staged};
+use crate::keyspace::staged;
 use crate::{Schedule, SubscriptionId};
 
 const TOPIC: &str = "VirtualTopic.t";
@@ -144,37 +144,6 @@ fn staged_copies_equal_those_of_a_single_batch() {
     for topic in [TOPIC, "in"] {
         assert_eq!(deliveries(0, topic), deliveries(usize::MAX, topic));
     }
-}
-
-#[test]
-fn a_cluster_with_an_older_node_stages_no_copies() {
-    let mut harness = with_sessions(Limits::default(), 60);
-    harness.broker.set_cluster_format(format::RELEASE_0_2);
-    harness.publish(A, bulky("1"));
-    assert_all_receive(&mut harness, 60, &["1"]);
-    assert_eq!(harness.broker.writable_format(), format::RELEASE_0_2);
-}
-
-#[test]
-fn beside_an_older_node_copies_beyond_one_batch_are_refused_together() {
-    let mut harness = with_sessions(
-        Limits {
-            transaction_bytes_max: 1 << 30,
-            ..Limits::default()
-        },
-        225,
-    );
-    harness.broker.set_cluster_format(format::RELEASE_0_2);
-    harness.publish(A, bulky("1"));
-    assert!(
-        harness
-            .refusals
-            .pop()
-            .unwrap()
-            .to_string()
-            .contains("this many recipients")
-    );
-    assert_all_receive(&mut harness, 225, &[]);
 }
 
 #[test]

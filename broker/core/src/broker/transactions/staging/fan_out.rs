@@ -12,10 +12,9 @@ use super::{PAGE_BYTES_MAX, PAGE_SENDS_MAX, Release, Staging};
 use crate::api::effect::Effect;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
-use crate::broker::commit::BATCH_BYTES_ENOUGH;
 use crate::broker::inbound::route::Route;
+use crate::keyspace::parse_wide_pair;
 use crate::keyspace::staged::{self, Page};
-use crate::keyspace::{format, parse_wide_pair};
 use crate::limits::TRANSACTION_BYTES_MAX;
 use crate::state::connection::flow::Place;
 use crate::state::discard::DiscardReason;
@@ -25,9 +24,6 @@ use crate::state::transaction::{Copied, Prepared, Staged, Target};
 /// The bytes that a copy adds to a batch beyond its message and its destination's name: its key, its
 /// reference to a shared body, and the rest of the destination's record.
 const COPY_BYTES: usize = 128;
-
-/// The log takes 64 MiB, and a batch may be nearly full when a send begins.
-const UNSTAGED_BYTES_MAX: usize = (64 << 20) - BATCH_BYTES_ENOUGH;
 
 /// Beyond this many releases, a fan-out blocks all sends instead of keeping its recipients in memory.
 const TRACKED_RELEASES_MAX: usize = 8;
@@ -66,7 +62,7 @@ impl Broker {
     /// it is staged behind that one.
     pub(in crate::broker) fn stages_fan_out(&self, route: &Route, message: &Message) -> bool {
         // The first batch holds the message three times: in its topic, retained, and as the template.
-        if route.copies() <= 3 || !self.may_write(format::RELEASE_0_3) {
+        if route.copies() <= 3 {
             return false;
         }
         let each = message.encoded_len();
@@ -118,12 +114,6 @@ impl Broker {
     /// Refuses a message whose first batch would not fit into the log, or whose copies are too large in all.
     pub(in crate::broker) fn check_fan_out(&self, prepared: &Prepared) -> Result<(), Refusal> {
         let Some(template) = &prepared.template else {
-            let copies = prepared
-                .targets()
-                .map(|(it, bytes)| self.copy_bytes(it, bytes));
-            if copies.sum::<usize>() > UNSTAGED_BYTES_MAX {
-                self.require_format(format::RELEASE_0_3, "a message with this many recipients")?;
-            }
             return Ok(());
         };
         let listed: usize = prepared.copies.iter().map(|copy| copy.encoded_bytes).sum();
@@ -162,7 +152,6 @@ impl Broker {
         };
         // The broker may have replaced an id that was in use.
         template.id.clone_from(&prepared.message.id);
-        self.note_format(format::RELEASE_0_3);
         let mut staged = Staged {
             number: self.staging.reserve_number(),
             from: prepared.from,

@@ -76,7 +76,6 @@ fn content_is_cut_into_chunks_in_every_encoding_however_it_arrives() {
             ..offer()
         };
         let mut talk = Talk::fresh().connect_with(offer);
-        talk.session.allow_chunks(true);
         for bytes in [
             CHUNK_BYTES,
             CHUNK_BYTES + 1,

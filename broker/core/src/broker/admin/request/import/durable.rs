@@ -16,7 +16,7 @@ use crate::api::admin::{Destination, Failure};
 use crate::broker::Broker;
 use crate::broker::subscriptions::durable::Terms;
 use crate::compatibility::Compatibility;
-use crate::keyspace::{durable, format};
+use crate::keyspace::durable;
 use crate::selector::as_written;
 use crate::state::queue::feed::{Feed, Owner};
 use crate::state::topic::collection::{DurableKey, written};
@@ -101,7 +101,7 @@ impl Broker {
         } else {
             Compatibility::Native
         };
-        let selector = self.selector_in(&target.selector, true, dialect)?;
+        let selector = self.selector_in(&target.selector, dialect)?;
         let terms = Terms {
             client_id: None,
             selector: selector.as_ref(),
@@ -175,8 +175,6 @@ impl Broker {
     ) {
         let first = self.topics[key].record.next_sequence;
         let sequences = first..first + messages.len() as u64;
-        // Marks of ranges need this format.
-        self.note_format(format::RELEASE_0_2);
         let others = self.topics[key]
             .durables
             .iter()

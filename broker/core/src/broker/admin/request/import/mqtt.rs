@@ -10,8 +10,6 @@ use crate::api::effect::Effect;
 use crate::api::mqtt::PACKET_ID_MAX;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
-use crate::broker::mqtt::retained_format;
-use crate::keyspace::format;
 
 impl Broker {
     /// The messages keep their packet ids, by which a client recognizes a QoS 2 message that it already has. A later
@@ -43,9 +41,7 @@ impl Broker {
     pub(super) fn import_retained(&mut self, arrivals: Vec<Arrival>) -> Result<Written, Refusal> {
         let mut names = Vec::new();
         for arrival in &arrivals {
-            let name = self.imported_topic(&arrival.message)?;
-            self.require_format(retained_format(name), "a retained message")?;
-            names.push(name.to_owned());
+            names.push(self.imported_topic(&arrival.message)?.to_owned());
         }
         for (index, (arrival, name)) in arrivals.into_iter().zip(&names).enumerate() {
             if self.mqtt.retained.get(name).is_some() {
@@ -58,7 +54,6 @@ impl Broker {
                 return Ok((index, Some(limit)));
             }
             let message = self.with_body(arrival.message, arrival.upload);
-            self.note_format(format::of(&message));
             self.put_retained(name, &message);
         }
         Ok((names.len(), None))

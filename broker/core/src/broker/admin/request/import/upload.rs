@@ -8,7 +8,6 @@ use crate::api::admin::{IMPORT_BODY_BYTES_MAX, is_chunkable};
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::keyspace::body::CHUNK_BYTES;
-use crate::keyspace::format;
 use crate::message::survey::Encoding;
 use crate::message::view::MessageView;
 use crate::state::import::Upload;
@@ -25,7 +24,6 @@ impl Broker {
         &mut self,
         part: &ImportBodyRequest,
     ) -> Result<bool, Refusal> {
-        self.require_format(format::RELEASE_0_2, "an import")?;
         let bytes = part.data.len();
         if part.upload == 0 || bytes > PART_BYTES_MAX || !bytes.is_multiple_of(CHUNK_BYTES) {
             return Err(unfit(format!(
