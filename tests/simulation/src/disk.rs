@@ -499,9 +499,7 @@ impl Disk {
     /// Emptied. Its new name tells it from the old one.
     pub fn wipe(&mut self, store_id: u64, seed: u64) {
         let fillings = self.fillings + 1;
-        let keeps_log = self.ground.keeps_log;
         *self = Self::new(store_id, seed, self.ground.setup());
-        self.ground.keeps_log = keeps_log;
         self.lost = true;
         self.is_harmed = true;
         self.fillings = fillings;

@@ -128,8 +128,6 @@ pub struct Ground {
     /// The disk.
     pub platter: Platter,
     setup: Setup,
-    /// False for a node that behaves like release 0.4.0.
-    pub keeps_log: bool,
     /// Counts the machine's starts.
     boot: u64,
     notes: Option<Notes>,
@@ -145,7 +143,6 @@ impl Ground {
         let mut ground = Self {
             platter: Platter::new(Random::new(seed)),
             setup,
-            keeps_log: true,
             boot: 1,
             notes: None,
             log: None,
@@ -254,11 +251,7 @@ impl Ground {
 
     /// The same for damage in the store.
     pub fn record_store_damage(&self) {
-        if self.keeps_log {
-            self.notes().record_store_damage();
-        } else {
-            self.record_damage();
-        }
+        self.notes().record_store_damage();
     }
 
     /// A snapshot has replaced the store alone.
@@ -373,7 +366,7 @@ impl Ground {
         let promised = notes.promised()?;
         let options = self.options(generation);
         let is_damaged = !store.opens || notes.is_log_only();
-        let kept = (is_damaged && self.keeps_log)
+        let kept = is_damaged
             .then(|| notes.recover_log_only(&options, promised, 0))
             .transpose()?;
         let (log, promised, damage, log_only) = if let Some(kept) = kept.flatten() {

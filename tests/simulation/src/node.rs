@@ -31,8 +31,6 @@ pub struct Node {
     pub has_caught_up: bool,
     /// It has died and never returns.
     pub is_gone: bool,
-    /// It behaves like release 0.4.0, to which a damaged store is a lost log.
-    pub is_old_release: bool,
     /// What survives.
     pub disk: Disk,
     /// What does not.

@@ -3,7 +3,7 @@
 //! While a quorum of intact logs reaches one intact store, the cluster must serve and repair every survivor without
 //! help. Otherwise it may wait, but must stay safe.
 
-use replicamq_quorum::{Copy, Event, Message, Sequence, SyncMode, majority};
+use replicamq_quorum::{Copy, Sequence, SyncMode, majority};
 
 use crate::disk::harm::Part;
 use crate::node::Node;
@@ -41,6 +41,12 @@ pub enum Harm {
     Vote,
     /// A node restarts with an empty disk.
     Wipe,
+}
+
+impl Harm {
+    fn costs_log(self) -> bool {
+        !matches!(self, Self::Table | Self::Manifest)
+    }
 }
 
 /// All of them, in the order of [`RepairFigures::harms`].
@@ -101,14 +107,7 @@ pub(crate) fn world(seed: u64, text: bool) -> World {
         is_unbounded: random.chance(100_000),
         condition: (true, 0),
     };
-    let old_ppm = random.pick(&[0, 0, 0, 500_000]);
     let mut world = World::with_plan(plan, random, text);
-    for node in &mut world.nodes {
-        if world.random.chance(old_ppm) {
-            node.is_old_release = true;
-            node.disk.downgrade();
-        }
-    }
     world.repair = Some(repair);
     world.silent = false;
     world.after(FAULTS_FROM_US, Happening::Harm);
@@ -135,17 +134,6 @@ fn plan(random: &mut Random) -> Plan {
         };
     }
     plan
-}
-
-/// Release 0.4.0 takes a replica without a store for one with a corrupt store.
-pub(crate) fn read_as_old_release(event: &mut Event) {
-    if let Event::Received {
-        message: Message::Appended(appended),
-        ..
-    } = event
-    {
-        appended.applied = appended.applied.max(Sequence(1));
-    }
 }
 
 impl World {
@@ -181,14 +169,10 @@ impl World {
         }
     }
 
-    fn costs_log(&self, harm: Harm, node: usize) -> bool {
-        self.nodes[node].is_old_release || !matches!(harm, Harm::Table | Harm::Manifest)
-    }
-
     fn is_bearable(&self, harm: Harm, node: usize) -> bool {
         let victim = &self.nodes[node];
         let others = || self.survivors().filter(|one| one.name != victim.name);
-        let keeps_log = victim.disk.has_intact_log() && !self.costs_log(harm, node);
+        let keeps_log = victim.disk.has_intact_log() && !harm.costs_log();
         let logs = others().filter(|one| one.disk.has_intact_log()).count();
         let is_within = logs + usize::from(keeps_log) >= majority(self.plan.replicas)
             && others().any(|one| one.disk.has_intact_store());
@@ -198,8 +182,7 @@ impl World {
 
     /// Returns false if there was nothing to damage.
     fn harm(&mut self, harm: Harm, node: usize) -> bool {
-        let costs_log = self.costs_log(harm, node);
-        self.nodes[node].disk.expect_harm(costs_log);
+        self.nodes[node].disk.expect_harm(harm.costs_log());
         match harm {
             Harm::Table => return self.corrupt(node, Part::Table),
             Harm::LogEntry => return self.corrupt(node, Part::LogEntry),

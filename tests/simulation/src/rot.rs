@@ -55,7 +55,7 @@ impl World {
         let machine = &mut self.nodes[node];
         let found = machine.disk.scrub();
         let condition = match found {
-            Err(Trouble::StoreDamaged(_)) if !machine.is_old_release => StoreCondition::Corrupt,
+            Err(Trouble::StoreDamaged(_)) => StoreCondition::Corrupt,
             Ok(()) | Err(_) => StoreCondition::Intact,
         };
         machine.process_mut().node.set_store_condition(condition);

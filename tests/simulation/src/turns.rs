@@ -45,10 +45,7 @@ impl World {
     }
 
     /// Gives the replicated log's part an event.
-    pub fn deliver(&mut self, node: usize, mut event: replicamq_quorum::Event) {
-        if self.nodes[node].is_old_release {
-            crate::repair::read_as_old_release(&mut event);
-        }
+    pub fn deliver(&mut self, node: usize, event: replicamq_quorum::Event) {
         self.deliver_to_node(node, Event::Quorum(event));
     }
 

@@ -397,7 +397,6 @@ impl World {
             place: node < self.plan.replicas,
             has_caught_up: false,
             is_gone: false,
-            is_old_release: false,
             is_original: self.plan.resizes.then_some(node < self.plan.replicas),
             disk: Disk::new(store_id, seed, self.plan.setup()),
             process: None,

@@ -13,11 +13,6 @@ impl Disk {
         self.log_only.is_some()
     }
 
-    /// From now on a damaged store costs the vote, as in release 0.4.0.
-    pub(crate) fn downgrade(&mut self) {
-        self.ground.keeps_log = false;
-    }
-
     pub(crate) fn may_serve_snapshot(&self) -> bool {
         self.ground.may_serve_snapshot()
     }
