@@ -440,7 +440,7 @@ impl Broker {
             let holder = self.clients.by_client_id.get(wanted);
             let holder = holder.and_then(|holder| self.clients.by_id.get(holder).copied());
             if let Some(holder) = holder.filter(|holder| Some(*holder) != before) {
-                let behavior = Behavior::of(peer.kind, name.as_deref(), self.limits.compatibility);
+                let behavior = Behavior::of(peer.kind, self.limits.compatibility);
                 if !behavior.shares_client_id_with(self.clients.connections[holder].behavior) {
                     return Err(Refusal::ClientIdInUse {
                         client_id: wanted.clone(),

@@ -28,8 +28,7 @@ pub enum Command {
         client_id: Option<String>,
         /// The connection's own name, if it has one: unique, and the same when its client connects
         /// again. A later connection with it takes the place of this one
-        /// ([`Effect::Replaced`](crate::Effect::Replaced)). Unless `peer` has a client kind, one without a name is
-        /// a session that ends with the first refusal: nothing that comes behind it is done.
+        /// ([`Effect::Replaced`](crate::Effect::Replaced)).
         name: Option<String>,
         /// Told to those who listen to advisories.
         peer: Peer,
@@ -199,10 +198,8 @@ const USER_BYTES_MAX: usize = 256;
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum ClientKind {
-    /// A program that drives the core directly. The `name` in [`Command::Connect`] selects its behavior.
-    #[default]
-    Unspecified,
     /// A STOMP client.
+    #[default]
     Stomp,
     /// An OpenWire client, on any transport.
     OpenWire,

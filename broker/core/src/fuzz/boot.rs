@@ -61,7 +61,7 @@ pub fn boot(data: &[u8]) {
         client_id: Some("c".to_owned()),
         // It goes on when something is refused.
         name: Some("c".to_owned()),
-        peer: crate::Peer::default(),
+        peer: crate::Peer::default().with_kind(crate::ClientKind::InProcess),
         receipt: Receipt(0),
     });
     for _ in 0..STEPS_MAX {

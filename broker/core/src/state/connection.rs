@@ -401,7 +401,7 @@ impl Clients {
             id,
             client_id,
             name: name.clone(),
-            behavior: Behavior::of(peer.kind, name.as_deref(), origin.compatibility),
+            behavior: Behavior::of(peer.kind, origin.compatibility),
             peer,
             rights: None,
             origin,

@@ -17,7 +17,10 @@ pub(crate) fn show(command: &Command) -> String {
             peer,
             receipt,
         } => {
-            assert_ne!(peer.kind, replicamq_core::ClientKind::Unspecified);
+            assert_eq!(
+                name.is_none(),
+                peer.kind == replicamq_core::ClientKind::Stomp
+            );
             let (name, client) = (
                 field("name", name.as_ref()),
                 field("client", client_id.as_ref()),

@@ -2,8 +2,8 @@
 //! together, in transactions or not; it gives some back, and sometimes just goes.
 
 use replicamq_core::{
-    Acknowledge, AcknowledgeMode, Command, Delivery, Disposition, Effect, Peer, Receipt, Refusal,
-    Subscribe, SubscriptionId, TransactionId,
+    Acknowledge, AcknowledgeMode, ClientKind, Command, Delivery, Disposition, Effect, Peer,
+    Receipt, Refusal, Subscribe, SubscriptionId, TransactionId,
 };
 
 use super::Work;
@@ -131,7 +131,11 @@ impl World {
             Command::Connect {
                 client_id,
                 name: is_jms.then(|| format!("client {client}")),
-                peer: Peer::default(),
+                peer: Peer::default().with_kind(if is_jms {
+                    ClientKind::InProcess
+                } else {
+                    ClientKind::Stomp
+                }),
                 receipt: hello,
             },
             Command::Subscribe(Box::new(Subscribe {

@@ -69,6 +69,7 @@ impl Harness {
             name: name.map(str::to_owned),
             peer: Peer {
                 principal: Some(principal),
+                kind: name.map_or(crate::ClientKind::Stomp, |_| crate::ClientKind::InProcess),
                 ..Peer::of(Some("claimed"))
             },
             receipt: self.receipt(),

@@ -405,7 +405,7 @@ fn who_has_a_name_of_its_own_is_told_of_by_it() {
         peer: crate::Peer {
             user: Some("shop".to_owned()),
             address: Some(([10, 0, 0, 7], 5_000).into()),
-            ..crate::Peer::default()
+            ..crate::Peer::default().with_kind(crate::ClientKind::InProcess)
         },
         receipt: harness.receipt(),
     };

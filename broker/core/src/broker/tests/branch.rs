@@ -512,7 +512,7 @@ fn a_jms_client_begins_a_branch_while_its_sends_wait() {
     let connect = Command::Connect {
         client_id: None,
         name: Some("ID:a".to_owned()),
-        peer: crate::Peer::default(),
+        peer: crate::Peer::default().with_kind(crate::ClientKind::InProcess),
         receipt: harness.receipt(),
     };
     harness.step(A, connect);

@@ -166,7 +166,7 @@ fn connect_named(harness: &mut Harness, connection: ConnectionId, name: &str, cl
     let connect = Command::Connect {
         client_id: Some(client_id.to_owned()),
         name: Some(name.to_owned()),
-        peer: crate::Peer::default(),
+        peer: crate::Peer::default().with_kind(crate::ClientKind::InProcess),
         receipt: harness.receipt(),
     };
     harness.step(connection, connect);

@@ -511,7 +511,7 @@ fn jms(limits: Limits) -> Harness {
     let connect = Command::Connect {
         client_id: None,
         name: Some("ID:a".to_owned()),
-        peer: crate::Peer::default(),
+        peer: crate::Peer::default().with_kind(crate::ClientKind::InProcess),
         receipt: harness.receipt(),
     };
     harness.step(A, connect);

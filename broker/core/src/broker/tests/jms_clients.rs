@@ -14,7 +14,7 @@ fn harness(limits: Limits) -> Harness {
     let connect = Command::Connect {
         client_id: Some("d".to_owned()),
         name: Some("ID:d".to_owned()),
-        peer: Peer::default(),
+        peer: Peer::default().with_kind(crate::ClientKind::InProcess),
         receipt: harness.receipt(),
     };
     harness.step(D, connect);

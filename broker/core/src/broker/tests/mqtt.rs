@@ -101,7 +101,7 @@ impl Harness {
             name: Some(connection_name(client_id)),
             peer: Peer {
                 principal,
-                ..Peer::default()
+                ..Peer::default().with_kind(crate::ClientKind::Mqtt)
             },
             receipt: self.receipt(),
         };

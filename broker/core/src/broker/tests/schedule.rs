@@ -558,7 +558,7 @@ fn a_no_local_subscriber_does_not_get_what_its_connection_scheduled() {
         let connect = Command::Connect {
             client_id: client_id.map(str::to_owned),
             name: Some(name.to_owned()),
-            peer: Peer::of(None),
+            peer: Peer::of(None).with_kind(crate::ClientKind::InProcess),
             receipt: harness.receipt(),
         };
         harness.step(connection, connect);

@@ -283,7 +283,7 @@ fn the_log_hears_of_a_jms_consumer_that_is_cut_off() {
     let connect = Command::Connect {
         client_id: None,
         name: Some("ID:d".to_owned()),
-        peer: crate::Peer::default(),
+        peer: crate::Peer::default().with_kind(crate::ClientKind::InProcess),
         receipt: harness.receipt(),
     };
     harness.step(D, connect);

@@ -3,7 +3,6 @@
 //! Other code reads a connection's [`Behavior`], and never infers it from the name or the protocol.
 
 use crate::api::command::ClientKind;
-use crate::api::mqtt::connection_name;
 use crate::compatibility::{Compatibility, Difference};
 
 /// What happens to a connection when one of its commands is refused.
@@ -132,9 +131,8 @@ impl Behavior {
         self.client_id == ClientIdUse::Shared && holder.client_id != ClientIdUse::Exclusive
     }
 
-    /// The connection's `name` matters only for [`ClientKind::Unspecified`].
     #[expect(clippy::match_same_arms, reason = "each kind has its own row")]
-    pub(crate) fn of(kind: ClientKind, name: Option<&str>, compatibility: Compatibility) -> Self {
+    pub(crate) fn of(kind: ClientKind, compatibility: Compatibility) -> Self {
         match kind {
             ClientKind::Stomp => Self {
                 refusal: if compatibility.selects(Difference::StompRefusal) {
@@ -167,7 +165,7 @@ impl Behavior {
             },
             ClientKind::Amqp => Self {
                 client_id: ClientIdUse::Shared,
-                ..Self::of(ClientKind::AmqpSole, name, compatibility)
+                ..Self::of(ClientKind::AmqpSole, compatibility)
             },
             ClientKind::Mqtt => Self {
                 blocked_send: OnBlockedSend::Publications,
@@ -178,17 +176,7 @@ impl Behavior {
             ClientKind::InProcess => Self::MULTIPLEXED,
             ClientKind::Http => Self::MULTIPLEXED,
             ClientKind::Gateway => Self::MULTIPLEXED,
-            ClientKind::Unspecified => Self::of(default_kind(name), name, compatibility),
         }
-    }
-}
-
-/// Keeps the public contract of `Command::Connect` for callers that state no kind. Every protocol states one.
-fn default_kind(name: Option<&str>) -> ClientKind {
-    match name {
-        None => ClientKind::Stomp,
-        Some(name) if name.starts_with(&connection_name("")) => ClientKind::Mqtt,
-        Some(_) => ClientKind::InProcess,
     }
 }
 
@@ -199,13 +187,10 @@ mod tests {
     use super::OnBlockedSend::*;
     use super::OnLateAcknowledgement::*;
     use super::OnRefusal::*;
-    use super::{
-        Behavior, ClientIdUse, OnIncompleteBranch, OnRepeatedFailure, PendingResults,
-        connection_name,
-    };
+    use super::{Behavior, ClientIdUse, OnIncompleteBranch, OnRepeatedFailure, PendingResults};
 
     #[test]
-    fn each_kind_has_its_behavior_whatever_its_name() {
+    fn each_kind_has_its_behavior() {
         let both = [Native, ActiveMq].as_slice();
         for (kind, modes, refusal, blocked_send, late_acknowledgement) in [
             (Stomp, &[Native][..], EndConnection, AllCommands, Ignore),
@@ -227,7 +212,7 @@ mod tests {
                         Stomp => PendingResults::All,
                         OpenWire => PendingResults::Unawaited,
                         Amqp | AmqpSole | Mqtt => PendingResults::Persistent,
-                        Unspecified | Bridge | InProcess | Http | Gateway => PendingResults::None,
+                        Bridge | InProcess | Http | Gateway => PendingResults::None,
                     },
                     late_acknowledgement,
                     repeated_failure: match (kind, mode) {
@@ -249,25 +234,7 @@ mod tests {
                     logs_aborted_consumers: kind != Stomp,
                     sees_own_temporary_names: kind == Stomp && mode == ActiveMq,
                 };
-                for name in [None, Some("ID:a"), Some(&*connection_name("a"))] {
-                    let found = Behavior::of(kind, name, mode);
-                    assert_eq!(found, expected, "{kind:?}, {name:?}, {mode:?}");
-                }
-            }
-        }
-    }
-
-    #[test]
-    fn the_name_selects_the_behavior_of_an_unspecified_kind() {
-        let mqtt = connection_name("a");
-        for (name, kind) in [
-            (None, Stomp),
-            (Some("ID:a"), InProcess),
-            (Some(&mqtt), Mqtt),
-        ] {
-            for mode in [Native, ActiveMq] {
-                let found = Behavior::of(Unspecified, name, mode);
-                assert_eq!(found, Behavior::of(kind, None, mode), "{name:?}");
+                assert_eq!(Behavior::of(kind, mode), expected, "{kind:?}, {mode:?}");
             }
         }
     }

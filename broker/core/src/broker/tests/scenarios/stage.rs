@@ -136,7 +136,11 @@ impl Stage {
         let connect = Command::Connect {
             client_id: self.client_ids.get(who).cloned(),
             name: self.named.get(who).cloned(),
-            peer: crate::Peer::default(),
+            peer: crate::Peer::default().with_kind(if self.named.contains(who) {
+                crate::ClientKind::InProcess
+            } else {
+                crate::ClientKind::Stomp
+            }),
             receipt: self.harness.receipt(),
         };
         self.harness.step(connection, connect);
