@@ -5,7 +5,7 @@ mod preview;
 mod value;
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -83,7 +83,7 @@ impl Default for Parts {
     }
 }
 
-/// Why [`build`] refuses a message.
+/// Why [`build_in`] refuses a message.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum BuildError {
@@ -103,7 +103,7 @@ pub enum BuildError {
     OpaqueBody,
 }
 
-/// Why [`read`] cannot decode a body.
+/// Why [`read_within`] cannot decode a body.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 #[non_exhaustive]
 pub enum ReadError {
@@ -129,11 +129,7 @@ impl From<Unreadable> for ReadError {
 /// As for a JMS producer, the `AMQ_SCHEDULED_*` properties become the schedule, the properties
 /// `JMSXGroupID` and `JMSXGroupSeq` set the group unless its fields are set, and `JMSXUserID` is dropped.
 /// The body is never compressed or cut into chunks.
-pub fn build(parts: Parts) -> Result<(Message, Option<Schedule>), BuildError> {
-    build_in(parts, Compatibility::Native)
-}
-
-/// Like [`build`]. `compatibility` decides which scheduling properties are accepted.
+/// `compatibility` decides which scheduling properties are accepted.
 pub fn build_in(
     mut parts: Parts,
     compatibility: Compatibility,
@@ -225,11 +221,6 @@ fn encode_body(body: Body) -> Result<(BodyType, Bytes), BuildError> {
 ///
 /// If the message has an `external_body`, `chunks` must be its concatenated chunks as they are stored.
 /// Otherwise `chunks` is ignored. A STOMP text that is not UTF-8 is returned as [`Body::Bytes`].
-pub fn read(message: &Message, chunks: Option<Bytes>) -> Result<Parts, ReadError> {
-    read_within(message, chunks, InflateLimit::DEFAULT)
-}
-
-/// Like [`read`], with a configured limit.
 pub fn read_within(
     message: &Message,
     chunks: Option<Bytes>,

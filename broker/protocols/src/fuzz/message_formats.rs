@@ -10,13 +10,14 @@ use crate::amqp::message::{self as amqp, Incoming};
 use crate::local::{self, Preview};
 use crate::mqtt::message::{self as mqtt, Publication};
 use crate::mqtt::topic;
-use crate::plain;
+use crate::plain::{self, InflateLimit};
 
 /// A message that is accepted can be read by everyone, and an AMQP consumer gets the same bare message.
 pub fn message_formats(data: &[u8]) {
     if let Some(message) = from_amqp(data) {
         assert!(amqp::is_valid(&message));
-        local::read(&message, None).expect("the body has the type that was determined");
+        local::read_within(&message, None, InflateLimit::DEFAULT)
+            .expect("the body has the type that was determined");
         let again = from_amqp(&to_amqp(&message)).expect("the broker's own encoding is valid");
         assert_eq!((&again.id, &again.body), (&message.id, &message.body));
         assert_eq!(again.headers, message.headers);
@@ -86,7 +87,7 @@ fn to_amqp(message: &Message) -> BytesMut {
     let mut out = BytesMut::new();
     let options = amqp::Options {
         compatibility: Compatibility::ActiveMq,
-        limit: plain::InflateLimit::DEFAULT,
+        limit: InflateLimit::DEFAULT,
         is_browser: true,
     };
     amqp::encode(&delivery, None, 1, options, &mut out).expect("a browser gets every message");
@@ -95,7 +96,7 @@ fn to_amqp(message: &Message) -> BytesMut {
 
 fn convert(message: &Message) {
     to_amqp(message);
-    let limit = plain::InflateLimit::DEFAULT;
+    let limit = InflateLimit::DEFAULT;
     drop(plain::body(message, limit));
     drop(mqtt::payload(message, None, limit));
     assert!(Preview::of(message, &message.body, 8).content.len() <= 8);

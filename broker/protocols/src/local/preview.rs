@@ -181,7 +181,8 @@ mod tests {
     use replicamq_proto::store::v1::{BodyType, ExternalBody, Format};
 
     use super::*;
-    use crate::local::{Body, Parts, build};
+    use crate::local::tests::build;
+    use crate::local::{Body, Parts};
 
     /// The message as a JMS client sends it.
     fn sent(body: Body, is_compressed: bool) -> Message {

@@ -13,6 +13,14 @@ use super::*;
 /// Includes the characters that modified UTF-8 encodes differently.
 const TEXT: &str = "[a-z\0ü中😀]{0,8}";
 
+pub(crate) fn build(parts: Parts) -> Result<(Message, Option<Schedule>), BuildError> {
+    build_in(parts, Compatibility::Native)
+}
+
+pub(crate) fn read(message: &Message, chunks: Option<Bytes>) -> Result<Parts, ReadError> {
+    read_within(message, chunks, InflateLimit::DEFAULT)
+}
+
 fn map<const N: usize>(entries: [(&str, Value); N]) -> BTreeMap<String, Value> {
     entries.map(|(name, value)| (name.to_owned(), value)).into()
 }

@@ -59,9 +59,9 @@ type BodyRead = oneshot::Receiver<Option<Bytes>>;
 /// # }
 /// ```
 pub struct Consumer {
-    session: Arc<Session>,
+    pub(super) session: Arc<Session>,
     id: SubscriptionId,
-    deliveries: mpsc::Receiver<Result<core::Delivery, Error>>,
+    pub(super) deliveries: mpsc::Receiver<Result<core::Delivery, Error>>,
     taken: Arc<AtomicU64>,
     reading: Option<(core::Delivery, BodyRead)>,
     has_ended: bool,
@@ -174,7 +174,7 @@ impl Consumer {
         }
     }
 
-    fn discard_if_expired(&self, delivery: &core::Delivery) -> bool {
+    pub(super) fn discard_if_expired(&self, delivery: &core::Delivery) -> bool {
         let is_expired = (1..=clock::unix_ms()).contains(&delivery.message.expires_ms);
         if is_expired {
             let expired = Acknowledge::plain(self.id, delivery.delivery, Disposition::Expired);

@@ -2,35 +2,26 @@
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
 
 use replicamq_core::{
-    self as core, Acknowledge, Command, Credit, Disposition, DurableRequest, MessageView, Receipt,
-    SubscriptionId,
+    self as core, Acknowledge, Command, Disposition, DurableRequest, MessageView,
 };
 use replicamq_protocols::local;
-use replicamq_transport::clock;
 use tokio::sync::mpsc;
 
-use super::mailbox::{NOTHING_TAKEN, Request, Route, Session};
-use super::{Connection, Message, Subscription};
+use super::mailbox::Request;
+use super::{Connection, Consumer, Message, Subscription};
 use crate::Error;
-
-/// The capacity of a reader's channel: one requested delivery, and the error that ends the subscription.
-const ITEMS_MAX: usize = 2;
 
 /// The highest compression ratio of deflate.
 const INFLATION_MAX: usize = 1_032;
 
 /// Takes one message at a time and leaves its body in the store, so that the caller can reserve memory for it, and can
-/// read it more than once. Dropping the reader requeues the messages that were not settled.
+/// read it more than once. Dropping the reader requeues the messages that were not settled, without counting them as
+/// delivered.
 #[doc(hidden)]
 #[derive(Debug)]
-pub struct Reader {
-    session: Arc<Session>,
-    id: SubscriptionId,
-    deliveries: mpsc::Receiver<Result<core::Delivery, Error>>,
-}
+pub struct Reader(Consumer);
 
 /// A message that a [`Reader`] has taken.
 #[doc(hidden)]
@@ -59,10 +50,6 @@ impl Stored {
         &self.0.message.id
     }
 
-    fn is_expired(&self) -> bool {
-        (1..=clock::unix_ms()).contains(&self.0.message.expires_ms)
-    }
-
     /// A hash that is the same for every delivery of the message.
     pub fn fingerprint(&self) -> u64 {
         let message = &self.0.message;
@@ -74,43 +61,19 @@ impl Stored {
 impl Reader {
     /// Waits for the next message. After a cancelled call the reader must be dropped.
     pub async fn take(&mut self) -> Result<Stored, Error> {
-        loop {
-            self.session.tell(self.demand(None));
-            let stored = Stored(self.deliveries.recv().await.ok_or(Error::Closed)??);
-            if !self.discard_if_expired(&stored) {
-                return Ok(stored);
-            }
-        }
+        Ok(self.0.pull_stored().await?.stored)
     }
 
     /// Like [`Self::take`], but returns `None` if no message is waiting.
     pub async fn try_take(&mut self) -> Result<Option<Stored>, Error> {
-        loop {
-            let demand = |receipt| self.demand(Some(receipt));
-            self.session.call(demand).await?;
-            let Ok(delivery) = self.deliveries.try_recv() else {
-                return Ok(None);
-            };
-            let stored = Stored(delivery?);
-            if !self.discard_if_expired(&stored) {
-                return Ok(Some(stored));
-            }
-        }
-    }
-
-    fn demand(&self, drained: Option<Receipt>) -> Command {
-        Command::Credit {
-            subscription: self.id,
-            credit: Credit::Deliveries(1),
-            drained,
-        }
+        Ok(self.0.try_pull_stored().await?.map(|pulled| pulled.stored))
     }
 
     /// Fails if the subscription has ended since the last message was taken, for example because it was revoked.
     pub fn check(&mut self) -> Result<(), Error> {
-        match self.deliveries.try_recv() {
+        match self.0.deliveries.try_recv() {
             Ok(Err(error)) => Err(error),
-            Err(mpsc::error::TryRecvError::Empty) if !self.session.is_closed() => Ok(()),
+            Err(mpsc::error::TryRecvError::Empty) if !self.0.session.is_closed() => Ok(()),
             _ => Err(Error::Closed),
         }
     }
@@ -122,10 +85,10 @@ impl Reader {
     ) -> Result<impl FnOnce() -> Result<Message, String> + Send + use<>, Error> {
         let message = Arc::clone(&stored.0.message);
         let chunks = match message.external_body.clone() {
-            Some(body) => (self.session.read_body(body).await).map_err(|_| Error::Closed)?,
+            Some(body) => (self.0.session.read_body(body).await).map_err(|_| Error::Closed)?,
             None => None,
         };
-        let limit = self.session.inflate_limit;
+        let limit = self.0.session.inflate_limit;
         Ok(move || {
             let parts =
                 local::read_within(&message, chunks, limit).map_err(|error| error.to_string())?;
@@ -145,31 +108,21 @@ impl Reader {
 
     /// Settles a message if it has expired, and returns whether it has.
     pub fn discard_if_expired(&self, stored: &Stored) -> bool {
-        let is_expired = stored.is_expired();
-        if is_expired {
-            self.settle(stored, Disposition::Expired, None);
-        }
-        is_expired
+        self.0.discard_if_expired(&stored.0)
     }
 
     fn settle(&self, stored: &Stored, disposition: Disposition, cause: Option<String>) {
-        self.session.tell(Command::Acknowledge(Acknowledge {
+        self.0.session.tell(Command::Acknowledge(Acknowledge {
             cause,
-            ..Acknowledge::plain(self.id, stored.0.delivery, disposition)
+            ..Acknowledge::plain(stored.0.subscription, stored.0.delivery, disposition)
         }));
     }
 
     /// Ends the subscription, and waits until earlier acknowledgements are committed.
     pub async fn close(self) -> Result<(), Error> {
-        let session = Arc::clone(&self.session);
+        let session = Arc::clone(&self.0.session);
         drop(self);
         session.call(|receipt| Command::Flush { receipt }).await
-    }
-}
-
-impl Drop for Reader {
-    fn drop(&mut self) {
-        self.session.post(Request::Unsubscribe(self.id, None));
     }
 }
 
@@ -181,25 +134,11 @@ impl Connection {
         subscription: Subscription,
         client_id: Option<&str>,
     ) -> Result<Reader, Error> {
-        let (sender, deliveries) = mpsc::channel(ITEMS_MAX);
-        let reader = Reader {
-            session: Arc::clone(&self.session),
-            id: SubscriptionId(self.session.number()),
-            deliveries,
-        };
-        let route = Route {
-            deliveries: sender,
-            taken: Arc::new(AtomicU64::new(NOTHING_TAKEN)),
-        };
-        let Subscription(mut subscribe) = subscription.on_demand();
-        subscribe.subscription = reader.id;
-        subscribe.client_id = client_id.map(str::to_owned);
-        let request = |receipt, confirm| {
-            subscribe.receipt = Some(receipt);
-            Request::Subscribe(Box::new(subscribe), route, confirm)
-        };
-        self.session.request(request).await?;
-        Ok(reader)
+        let mut subscription = subscription.on_demand();
+        subscription.0.client_id = client_id.map(str::to_owned);
+        Consumer::open(&self.session, subscription)
+            .await
+            .map(Reader)
     }
 
     /// Like [`Self::delete_durable`] for any client id.

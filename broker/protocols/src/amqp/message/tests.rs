@@ -18,7 +18,7 @@ use super::sections::{
 };
 use super::*;
 use crate::amqp::types::{Value, Writer};
-use crate::local::{self, Body, Parts};
+use crate::local::{Body, Parts, tests as local};
 
 const NOW_MS: u64 = 1_000_000;
 const FOOTER: u64 = 0x78;
@@ -438,7 +438,7 @@ fn ids() -> impl Strategy<Value = Id<'static>> {
     ]
 }
 
-fn scalars() -> impl Strategy<Value = local::Value> {
+fn scalars() -> impl Strategy<Value = crate::local::Value> {
     prop_oneof![
         any::<bool>().prop_map(Into::into),
         any::<i8>().prop_map(Into::into),

@@ -6,7 +6,7 @@ use proptest::test_runner::{Config, RngSeed};
 use replicamq_core::{Redelivery, Selector, StringNumbers};
 
 use super::*;
-use crate::local::{self, Body, Parts};
+use crate::local::{Body, Parts, tests as local};
 
 const NOW_MS: u64 = 1_000_000;
 

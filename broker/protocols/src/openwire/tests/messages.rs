@@ -10,7 +10,7 @@ use replicamq_core::{
 use replicamq_proto::store::v1::{self as store, BodyType, Format, Header};
 
 use super::Peer;
-use crate::local::{self, Body, Parts};
+use crate::local::{Body, Parts, tests as local};
 use crate::openwire::{
     ConsumerId, Decoder, Destination, DestinationInfo, DestinationType, Dispatch, Encoder, Message,
     MessageDispatch, MessageId, MessageType, RemoveInfo, Structure, Terms, Unfit, VERSION,

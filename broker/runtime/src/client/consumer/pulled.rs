@@ -14,7 +14,7 @@ use crate::client::mailbox::Session;
 #[doc(hidden)]
 #[derive(Debug)]
 pub struct Pulled {
-    stored: Stored,
+    pub(in crate::client) stored: Stored,
     session: Arc<Session>,
     taken: Arc<AtomicU64>,
 }
@@ -47,19 +47,6 @@ impl Consumer {
             if let Some(pulled) = self.next_unexpired().await? {
                 return Ok(Some(pulled));
             }
-        }
-    }
-
-    /// Like [`Self::pull_stored`], and loads the message. A message whose loading is cancelled stays unacknowledged.
-    pub async fn pull(&mut self) -> Result<Delivery, Error> {
-        self.pull_stored().await?.load().await
-    }
-
-    /// Like [`Self::pull`], but returns `None` if the broker has no message for this consumer at present.
-    pub async fn try_pull(&mut self) -> Result<Option<Delivery>, Error> {
-        match self.try_pull_stored().await? {
-            Some(mut pulled) => pulled.load().await.map(Some),
-            None => Ok(None),
         }
     }
 
