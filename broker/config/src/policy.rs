@@ -502,10 +502,10 @@ mod tests {
     pub(super) fn written_defaults() -> Policies {
         let usual = replicamq_core::Policy::default();
         Policies::for_all(&Settings {
-            redeliveries_max: Some(usual.redeliveries_max),
-            pending_messages_max: Some(usual.pending_messages_max),
-            pending_bytes_max: Some(usual.pending_bytes_max),
-            dead_letter_duplicates: Some(usual.dead_letter_duplicates),
+            redeliveries_max: Some(usual.redeliveries_max()),
+            pending_messages_max: Some(usual.pending_messages_max()),
+            pending_bytes_max: Some(usual.pending_bytes_max()),
+            dead_letter_duplicates: Some(usual.dead_letter_duplicates()),
             ..Settings::default()
         })
     }

@@ -28,30 +28,26 @@ use crate::policy::slow_consumer::SlowConsumer;
 const GATHERING_MS: u64 = 1_000;
 
 /// Makes of a table of settings the complete [`Policy`] and the [`Settings`] of one rule.
+///
+/// The broker tells the default of an `optional` setting from the same value in a rule. Its field is `None` unless a
+/// rule sets it, and the method of the same name returns the value in effect.
 macro_rules! settings {
-    ($( $(#[doc = $doc:literal])+ $name:ident: $type:ty = $usual:expr; )+) => {
+    (
+        optional { $( $(#[doc = $optional_doc:literal])+ $optional:ident: $optional_type:ty = $default:expr; )+ }
+        $( $(#[doc = $doc:literal])+ $name:ident: $type:ty = $usual:expr; )+
+    ) => {
         /// All settings of one destination.
         #[derive(Debug, Clone, PartialEq)]
         pub struct Policy {
+            $( $(#[doc = $optional_doc])+ pub $optional: Option<$optional_type>, )+
             $( $(#[doc = $doc])+ pub $name: $type, )+
-            /// Whether a rule has set `redeliveries_max`.
-            pub has_redeliveries_max: bool,
-            /// Whether a rule has set `pending_messages_max`.
-            pub has_pending_messages_max: bool,
-            /// Whether a rule has set `pending_bytes_max`.
-            pub has_pending_bytes_max: bool,
-            /// Whether a rule has set `dead_letter_duplicates`.
-            pub has_dead_letter_duplicates: bool,
         }
 
         impl Default for Policy {
             fn default() -> Self {
                 Self {
+                    $( $optional: None, )+
                     $( $name: $usual, )+
-                    has_redeliveries_max: false,
-                    has_pending_messages_max: false,
-                    has_pending_bytes_max: false,
-                    has_dead_letter_duplicates: false,
                 }
             }
         }
@@ -59,26 +55,38 @@ macro_rules! settings {
         /// What one rule says; `None` where it says nothing.
         #[derive(Debug, Clone, Default, PartialEq)]
         pub struct Settings {
+            $( $(#[doc = $optional_doc])+ pub $optional: Option<$optional_type>, )+
             $( $(#[doc = $doc])+ pub $name: Option<$type>, )+
         }
 
         impl Policy {
+            $( pub fn $optional(&self) -> $optional_type { self.$optional.unwrap_or($default) } )+
+
             fn apply(&mut self, settings: &Settings) {
+                $( self.$optional = settings.$optional.or(self.$optional); )+
                 $( if let Some(set) = &settings.$name { self.$name = set.clone(); } )+
-                self.has_redeliveries_max |= settings.redeliveries_max.is_some();
-                self.has_pending_messages_max |= settings.pending_messages_max.is_some();
-                self.has_pending_bytes_max |= settings.pending_bytes_max.is_some();
-                self.has_dead_letter_duplicates |= settings.dead_letter_duplicates.is_some();
             }
         }
     };
 }
 
 settings! {
+    optional {
+        /// Failed deliveries after the first, before a message goes to the dead letters; `u32::MAX`: it never does.
+        redeliveries_max: u32 = 6;
+        /// Of a topic: messages that wait for one subscriber without credit; then the oldest are dropped. Unless a rule
+        /// sets it, that happens only after `slow_subscriber_timeout_ms`.
+        /// For advisories only their bytes count, if no rule says anything: JMS's clients answer nobody of whose
+        /// temporary queue they do not hear.
+        pending_messages_max: u32 = 1_000;
+        /// The same in bytes.
+        pending_bytes_max: u64 = 4 << 20;
+        /// Whether a message that a JMS client rejects as a duplicate is dead-lettered instead of redelivered.
+        /// Unless a rule sets it, that happens at the third rejection by a client whose check cannot be passed.
+        dead_letter_duplicates: bool = false;
+    }
     /// Whether the rule is for temporary destinations instead of named ones.
     temporary: bool = false;
-    /// Failed deliveries after the first, before a message goes to the dead letters; `u32::MAX`: it never does.
-    redeliveries_max: u32 = 6;
     /// How long a message waits after its first failure.
     redelivery_delay_ms: u64 = 0;
     /// How long it waits after each further one, in hundredths of the time before; at least 100.
@@ -152,13 +160,6 @@ settings! {
     consumer_priority: bool = true;
     /// Of a queue: every consumer is exclusive.
     exclusive_consumers: bool = false;
-    /// Of a topic: messages that wait for one subscriber without credit; then the oldest are dropped. Unless a rule
-    /// sets it, that happens only after `slow_subscriber_timeout_ms`.
-    /// For advisories only their bytes count, if no rule says anything: JMS's clients answer nobody of whose
-    /// temporary queue they do not hear.
-    pending_messages_max: u32 = 1_000;
-    /// The same in bytes.
-    pending_bytes_max: u64 = 4 << 20;
     /// Of a topic: limits a subscriber's pending messages to this percentage of its prefetch; 0: no such limit.
     pending_prefetch_percent: u32 = 0;
     /// Of a topic: which messages a subscriber loses at a pending limit that a rule or the client has set.
@@ -240,9 +241,6 @@ settings! {
     redelivery_delay_second_ms: u64 = 0;
     /// Whether messages that were rejected or failed too often are dead-lettered.
     dead_letter_rejected: bool = true;
-    /// Whether a message that a JMS client rejects as a duplicate is dead-lettered instead of redelivered.
-    /// Unless a rule sets it, that happens at the third rejection by a client whose check cannot be passed.
-    dead_letter_duplicates: bool = false;
     /// Declares that no JMS consumer sorts its prefetched messages by priority.
     trust_delivery_order: bool = false;
     /// Whether the messages that a non-durable subscriber misses through a pending limit or expiry are dead-lettered.
@@ -279,14 +277,14 @@ impl Policy {
     /// How much waits for one slow subscriber.
     pub(crate) fn pending_max(&self) -> PendingLimits {
         let buffer = PendingMax {
-            messages: self.pending_messages_max as usize,
-            bytes: usize::try_from(self.pending_bytes_max).unwrap_or(usize::MAX),
+            messages: self.pending_messages_max() as usize,
+            bytes: usize::try_from(self.pending_bytes_max()).unwrap_or(usize::MAX),
         };
         let mut explicit = PendingMax::NONE;
-        if self.has_pending_messages_max && self.pending_messages_max < u32::MAX {
+        if self.pending_messages_max.is_some_and(|max| max < u32::MAX) {
             explicit.messages = buffer.messages;
         }
-        if self.has_pending_bytes_max {
+        if self.pending_bytes_max.is_some() {
             explicit.bytes = buffer.bytes;
         }
         PendingLimits {
@@ -333,7 +331,7 @@ impl Policy {
             send_fail_if_no_space: self.send_fail_if_no_space,
             send_fail_if_no_space_after_ms: self.send_fail_if_no_space_after_ms,
             dead_letter_expired: false,
-            redeliveries_max: u32::MAX,
+            redeliveries_max: Some(u32::MAX),
             ..Self::default()
         })
     }
@@ -575,12 +573,12 @@ mod tests {
             rule(Queue, "a.b", 3),
             rule(Topic, "a.*", 4),
         ]);
-        let of = |kind, name| policies.of(Address { kind, name }).redeliveries_max;
+        let of = |kind, name| policies.of(Address { kind, name }).redeliveries_max();
         assert_eq!(of(Queue, "b"), 1);
         assert_eq!(of(Queue, "a.c"), 2);
         assert_eq!(of(Queue, "a.b"), 3);
         assert_eq!(of(Topic, "a.b"), 4);
-        assert_eq!(of(Topic, "b"), Policy::default().redeliveries_max);
+        assert_eq!(of(Topic, "b"), Policy::default().redeliveries_max());
     }
 
     #[test]

@@ -106,7 +106,7 @@ fn derived(policy: &Policy) -> [(&'static str, Value, &'static str); 6] {
         ),
         (
             "pending_messages_max",
-            json!(policy.pending_messages_max),
+            json!(policy.pending_messages_max()),
             ADVISORY,
         ),
         (

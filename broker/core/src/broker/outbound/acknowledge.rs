@@ -226,7 +226,7 @@ impl Broker {
     }
 
     fn redelivers_duplicates(&self, source: Source) -> bool {
-        matches!(source, Source::Feed(feed) if !self.feeds[feed].policy.dead_letter_duplicates)
+        matches!(source, Source::Feed(feed) if !self.feeds[feed].policy.dead_letter_duplicates())
     }
 
     /// Takes back a delivery that the client rejected as a duplicate. `None` if the policy treats that as a failure.

@@ -78,7 +78,7 @@ impl Broker {
         } = failed;
         entry.failures = entry.failures.saturating_add(1);
         let policy = self.source_policy(source, &entry.message);
-        let redeliveries_max = policy.redeliveries_max;
+        let redeliveries_max = policy.redeliveries_max();
         let is_poisoned = disposition == Disposition::Poisoned;
         let cause = if is_poisoned {
             Cause::Poisoned(cause)
@@ -118,7 +118,7 @@ impl Broker {
         let connection = consumer.and_then(|it| self.clients.connections.get(it.connection));
         connection.is_some_and(|it| it.behavior.repeated_failure == OnRepeatedFailure::Redeliver)
             && !policy.redeliver_rejected
-            && !policy.has_redeliveries_max
+            && policy.redeliveries_max.is_none()
     }
 
     /// Puts a copy into the queue for dead letters, if one is wanted. The message itself is the

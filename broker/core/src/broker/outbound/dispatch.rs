@@ -259,7 +259,7 @@ impl Broker {
         if failures > 0 && self.clients.subscriptions[to].stream.is_none() {
             mark_retry(&self.feeds[key].policy, (sequence, failures), &mut delivery);
         }
-        if delivery.redelivered && self.feeds[key].policy.dead_letter_duplicates {
+        if delivery.redelivered && self.feeds[key].policy.dead_letter_duplicates() {
             let connection = self.clients.subscriptions[to].connection;
             if self.clients.subscriptions[to].stream.is_none() {
                 keep_producer_id(&self.clients.connections[connection], &mut delivery);

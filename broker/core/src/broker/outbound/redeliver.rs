@@ -128,7 +128,7 @@ impl Broker {
         entry: &Entry,
     ) -> Option<Safe> {
         let feed = &mut self.feeds[key];
-        if feed.policy.has_dead_letter_duplicates
+        if feed.policy.dead_letter_duplicates.is_some()
             || feed
                 .failed
                 .count_rejection(entry.sequence, self.limits.failed_max)
