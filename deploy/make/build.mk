@@ -40,5 +40,6 @@ pgo: deps ## build an instrumented binary and train it, for profile-guided optim
 	@deploy/dist train $(PYTHON) tests/benchmarks/train
 
 .PHONY: reference
-reference: ## regenerate docs/cli.md and docs/configuration.md from the code
+reference: ## regenerate docs/cli.md and docs/configuration.md from the code, and the tutorials from deploy/tutorials
+	$(wildcard $(PYTHON)) deploy/tutorials/generate
 	UPDATE_REFERENCE=1 $(CARGO) test --locked --workspace --bins reference::

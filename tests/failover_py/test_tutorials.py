@@ -152,3 +152,9 @@ def test_the_page_lists_every_file(language):
     folder = EXAMPLES / language
     files = [path for path in folder.rglob("*") if path.is_file() and "__pycache__" not in path.parts]
     assert listings == {str(it.relative_to(folder)): it.read_text() for it in files if it.name not in LOCK_FILES}
+
+
+def test_the_pages_are_generated_from_their_sources(tmp_path):
+    subprocess.run([sys.executable, ROOT / "deploy/tutorials/generate", tmp_path], check=True)
+    pages = {page.name: page.read_text() for page in ROOT.glob("docs/tutorial-*.md")}
+    assert {page.name: page.read_text() for page in tmp_path.iterdir()} == pages, "run `make reference`"
