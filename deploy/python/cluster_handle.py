@@ -9,9 +9,11 @@ import subprocess
 import sys
 import time
 import tomllib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import TypeVar
 
+WAIT_SECONDS = 60
 STATUS_SECONDS = 30
 PORT_SECONDS = 90
 # Starts are measured with it.
@@ -20,10 +22,47 @@ POLL_SECONDS = 0.02
 SCRIPT = Path(__file__).resolve().parents[1] / "local-cluster"
 # Ports that free_ports has returned, whose servers may not listen yet.
 HANDED_OUT_PORTS: set[int] = set()
+T = TypeVar("T")
 
 
-class NotReached(Exception):
+class NotReached(AssertionError):
     """A state that did not come, or not within its time."""
+
+
+def until(
+    what: str,
+    condition: Callable[[], T | None],
+    seconds: float = WAIT_SECONDS,
+    pause: float = 0.05,
+) -> T:
+    """Polls until the condition returns a true value, and returns that value."""
+    deadline = time.monotonic() + seconds
+    while not (result := condition()):
+        if time.monotonic() >= deadline:
+            raise NotReached(f"not within {seconds} s: {what}")
+        time.sleep(pause)
+    return result
+
+
+def until_answer(
+    what: str,
+    ask: Callable[[], T | None],
+    condition: Callable[[T], object],
+    seconds: float = WAIT_SECONDS,
+    pause: float = 0.05,
+) -> T:
+    """Polls until there is an answer that meets the condition. A timeout reports the last answer."""
+    last: T | None = None
+
+    def accepted() -> T | None:
+        nonlocal last
+        last = ask()
+        return last if last and condition(last) else None
+
+    try:
+        return until(what, accepted, seconds, pause)
+    except NotReached as error:
+        raise NotReached(f"{error}; the last answer: {last}") from None
 
 
 def binary() -> Path:
@@ -132,14 +171,7 @@ class LocalCluster:
 
     def until(self, what: str, condition) -> dict:
         """The status once it meets the condition."""
-        deadline = time.monotonic() + STATUS_SECONDS
-        status = None
-        while time.monotonic() < deadline:
-            status = self.ask()
-            if status and condition(status):
-                return status
-            time.sleep(POLL_SECONDS)
-        raise NotReached(f"not within {STATUS_SECONDS} s: {what}; the last status: {json.dumps(status)}")
+        return until_answer(what, self.ask, condition, STATUS_SECONDS, POLL_SECONDS)
 
     def master(self, besides: str = "") -> dict:
         """The status once there is a master, and with `besides`, another than that."""

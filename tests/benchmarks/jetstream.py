@@ -10,7 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from cluster_handle import NotReached, free_ports, wait_for_port
+from cluster_handle import NotReached, free_ports, until_answer, wait_for_port
 
 NODES = 3
 READY_SECONDS = 60
@@ -72,11 +72,13 @@ class JetStream:
         return {"error": "no answer"}
 
     def until(self, subject: str, body: object, is_done: Callable[[dict[str, Any]], bool]) -> None:
-        deadline = time.monotonic() + READY_SECONDS
-        while "error" in (answer := self.request(subject, body)) or not is_done(answer):
-            if time.monotonic() > deadline:
-                raise NotReached(f"NATS answers {subject} with {answer}")
-            time.sleep(POLL_SECONDS)
+        until_answer(
+            f"NATS completes {subject}",
+            lambda: self.request(subject, body),
+            lambda answer: "error" not in answer and is_done(answer),
+            READY_SECONDS,
+            POLL_SECONDS,
+        )
 
     def lead_from_first_node(self, kind: str, name: str) -> None:
         """Otherwise each message would take an extra hop, which the clients of the other brokers do not have."""

@@ -9,7 +9,7 @@ import subprocess
 import time
 
 import pytest
-from cluster_handle import NotReached, caught_up, free_ports
+from cluster_handle import caught_up, free_ports, until_answer
 from support.services.containers import docker, require_docker
 from stomp_failover import Deliveries, Producer, connect, hosts
 
@@ -37,15 +37,11 @@ class Containers:
         return f"failover:({','.join(f'tcp://127.0.0.1:{port}' for port in ports)})"
 
     def until(self, what, condition):
-        deadline = time.monotonic() + SECONDS_MAX
-        status = None
-        while time.monotonic() < deadline:
+        def status():
             done = self.compose("status", "--json", check=False)
-            if done.returncode == 0:
-                status = json.loads(done.stdout)
-                if condition(status):
-                    return status
-        raise NotReached(f"not within {SECONDS_MAX} s: {what}; the last status: {status}")
+            return json.loads(done.stdout) if done.returncode == 0 else None
+
+        return until_answer(what, status, condition, SECONDS_MAX)
 
     def container(self, node):
         return self.compose("ps", "-q", node).stdout.strip()

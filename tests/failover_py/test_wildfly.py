@@ -5,13 +5,13 @@ import re
 import shutil
 import signal
 import subprocess
-import time
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 import pytest
 
-from cluster_handle import free_ports
+from cluster_handle import free_ports, until
 from support.clients.logins import connect
 from support.java import maven
 from support.java.classes import Classes
@@ -21,14 +21,8 @@ MANUAL = Path(__file__).parents[2] / "docs/application-servers.md"
 RECOVERY = "-DRecoveryEnvironmentBean.periodicRecoveryPeriod=8 -DRecoveryEnvironmentBean.recoveryBackoffPeriod=2"
 ENVIRONMENT = os.environ | {"JAVA_OPTS": f"{' '.join(maven.JVM_OPTIONS)} -Djava.net.preferIPv4Stack=true {RECOVERY}"}
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1500)]
-
-
-def eventually(what, condition):
-    """Allows for the server's start, a transaction timeout and recovery."""
-    deadline = time.monotonic() + 240
-    while not condition():
-        assert time.monotonic() < deadline, what
-        time.sleep(0.3)
+# Allows for the server's start, a transaction timeout and recovery.
+eventually = partial(until, seconds=240, pause=0.3)
 
 
 def install(folder, cluster, database):

@@ -2,10 +2,9 @@
 
 import json
 import subprocess
-import time
 
 import pytest
-from cluster_handle import binary, clean_environment, free_ports
+from cluster_handle import binary, clean_environment, free_ports, until
 
 from support.clients.stomp import WAIT_SECONDS, Client, tool
 
@@ -48,10 +47,7 @@ class Broker:
         return {queue["name"]: queue for queue in json.loads(self.does("queue", "list", "--json")[0])}
 
     def until(self, condition):
-        deadline = time.monotonic() + WAIT_SECONDS
-        while not condition():
-            assert time.monotonic() < deadline, "it does not come to that"
-            time.sleep(0.05)
+        until("the broker reaches the expected state", condition, WAIT_SECONDS)
 
     def stop(self):
         self.process.terminate()

@@ -7,29 +7,18 @@ import os
 import re
 import signal
 import subprocess
-import time
 import tomllib
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
+from cluster_handle import WAIT_SECONDS as WAIT_SECONDS
 from cluster_handle import LocalCluster, binary, clean_environment, free_ports
+from cluster_handle import until as until
 from support.brokers.zookeeper import shared_zookeeper
 
-WAIT_SECONDS = 60
-POLL_SECONDS = 0.05
 SMALL_SEGMENT = "8MiB"
-T = TypeVar("T")
-
-
-def until(what: str, condition: Callable[[], T | None]) -> T:
-    """Polls until the condition returns a true value."""
-    deadline = time.monotonic() + WAIT_SECONDS
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"not within {WAIT_SECONDS} s: {what}"
-        time.sleep(POLL_SECONDS)
-    return result
 
 
 def uses_small_segments(configuration: str) -> bool:

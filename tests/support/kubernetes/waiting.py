@@ -1,8 +1,9 @@
 """Polling with a pace and a deadline that suit Kubernetes."""
 
-import time
 from collections.abc import Callable
 from typing import TypeVar
+
+import cluster_handle
 
 WAIT_SECONDS = 300
 POLL_SECONDS = 1
@@ -10,9 +11,4 @@ T = TypeVar("T")
 
 
 def until(what: str, condition: Callable[[], T | None], seconds: float = WAIT_SECONDS) -> T:
-    """Returns the condition's first true value."""
-    deadline = time.monotonic() + seconds
-    while not (result := condition()):
-        assert time.monotonic() < deadline, f"not within {seconds} s: {what}"
-        time.sleep(POLL_SECONDS)
-    return result
+    return cluster_handle.until(what, condition, seconds, POLL_SECONDS)

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from cluster_handle import binary
+from cluster_handle import binary, until_answer
 from support import ROOT
 from support.brokers.nodes import until
 from support.services.containers import BOOT, docker, require_docker
@@ -46,12 +46,8 @@ class Machine:
         return {}
 
     def until(self, what: str, condition: Callable[[dict[str, Any]], object]) -> dict[str, Any]:
-        def reached() -> dict[str, Any] | None:
-            status = self.status()
-            return status if status and condition(status) else None
-
         try:
-            return until(what, reached)
+            return until_answer(what, self.status, condition)
         except AssertionError as error:
             error.add_note(self.run("journalctl", "--no-pager", "-n", "40"))
             raise
