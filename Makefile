@@ -37,8 +37,8 @@ CARGO_FUZZ := 0.13.2
 MDBOOK_VERSION := 0.5.2
 MDBOOK_ROOT := $(CACHE)/mdbook-$(MDBOOK_VERSION)
 MDBOOK := $(MDBOOK_ROOT)/bin/mdbook
-# The commits of 0.1.0, 0.2.0, 0.3.0 and 0.4.0.
-RELEASES := d6f3901 42e3e3e e175c1c 234f197
+# The commit of 0.5.0, from which a rolling upgrade starts.
+LAST_RELEASE := 36b07246
 
 # Where `demo KEEP=1` and `cluster-up` put their cluster.
 CLUSTER ?= .demo
@@ -58,7 +58,7 @@ MAIN_TARGETS += deps build install package check test test-long help-all
 
 include $(patsubst %,deploy/make/%.mk,build demo containers package lint tests faults benchmarks)
 
-# In the help, `## TEXT` after a rule describes its target, and a line `##@ TEXT` is a heading.
+# In the help, `## TEXT` after a rule describes its target, `##= NAME: ## TEXT` a rule with many targets, and `##@ TEXT` is a heading.
 ##@ Help
 
 .PHONY: help
@@ -72,5 +72,6 @@ help: ## list the main targets
 help-all: ## list all other targets, by subject
 	@awk -F ':.*## ' -v main=' $(MAIN_TARGETS) ' '
 	    /^##@ / { printf "%s%s\n", gap, substr($$0, 5); gap = "\n" }
+	    /^##= / { printf "  %-24s %s\n", substr($$1, 5), $$2 }
 	    /^[a-z-]+:.*## / && !index(main, " " $$1 " ") { printf "  %-24s %s\n", $$1, $$2 }
 	' $(filter-out Makefile,$(MAKEFILE_LIST)) Makefile

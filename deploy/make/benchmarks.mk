@@ -6,7 +6,7 @@ bench-core bench-codec bench-embedded: claim-build-directory
 bench instructions figures-failover figures-history figures-mass-events: BIN = $(RELEASE_BIN)
 bench: DEPS = $(or $(filter shared postgres mariadb,$(patsubst journal,postgres,$(LOCAL_STORE))),demo)
 figures-stores figures-kubernetes figures-failover figures-history figures-mass-events figures-budget: DEPS = tests
-benchmarks figures-jms figures-protocols: DEPS = figures
+benchmarks figures-protocols: DEPS = figures
 instructions: DEPS = instructions
 
 .PHONY: bench
@@ -39,10 +39,6 @@ benchmarks: deps dist ## compare with ActiveMQ, Artemis, Kafka, RabbitMQ and NAT
 .PHONY: figures
 figures: deps dist ## measure failover, memory, catch-up and queue depth
 	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/figures $(CLUSTER)-figures
-
-.PHONY: figures-jms
-figures-jms: deps dist ## print the JMS throughput tables of `make benchmarks`
-	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/jms/figures
 
 .PHONY: figures-network
 figures-network: deps dist ## measure networks of brokers (needs the package activemq)

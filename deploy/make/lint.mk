@@ -11,7 +11,7 @@ check: deps lint ## lint and the fast tests
 
 # These are the variables that `cargo clippy` sets. With them, rustdoc also reuses clippy's check of the workspace's crates.
 .PHONY: test-rust-api
-test-rust-api: ## rustdoc's lints, and the public Rust items of every release
+test-rust-api: ## rustdoc's lints, and the embedding API of the last release
 	export RUSTC_WORKSPACE_WRAPPER=$$(rustc --print sysroot)/bin/clippy-driver
 	export CLIPPY_ARGS=-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__
 	$(PYTEST) tests/deploy_py/test_released_rust.py

@@ -3,9 +3,15 @@
 # Every target of this file that compiles the workspace is listed here, or depends on one that does.
 build-tests test-crate test-doc: claim-build-directory
 
+# `test-NAME` runs the folder tests/NAME_py, and `test-NAME-long` adds its slow tests.
+FOLDER_SUITES := $(foreach name,admin failover jms-py migration network protocols site stomp xml,test-$(name) test-$(name)-long)
+test-jms-py test-jms-py-long: SUITE_FOLDER = jms_py
+test-xml test-xml-long: SUITE_FOLDER = differential_py
+test-admin-long: SUITE_OPTIONS = --ignore tests/admin_py/test_tokens_kubernetes.py
+
 BROKER_SUITES := test-compiled test-first-tier test-jms test-jms-cluster test-jms-long test-jms-sql test-memory test-kubernetes test-upgrade
 BROKER_SUITES += test-containers test-scripts test-manual test-deploy-long test-stores-py test-stores-long test-tokens-long test-soak-long
-BROKER_SUITES += $(foreach name,admin failover jca jms-py migration network protocols site stomp xml,test-$(name) test-$(name)-long)
+BROKER_SUITES += test-jca test-jca-long $(FOLDER_SUITES)
 test test-ci test-long $(BROKER_SUITES): BIN = $(DEV_BIN)
 # The default depends on the core count, so the suites choose, and together cover both forms on any machine.
 test-stomp test-stomp-long test-stores-py test-jms-sql test-site: export REPLICAMQ_IO_THREADS ?= 0
@@ -112,17 +118,11 @@ test-compiled: build-dev build-tests ## the Rust tests without the documentation
 test-doc: ## the examples in the crates' documentation
 	$(CARGO) test --locked --workspace --doc
 
-.PHONY: test-drills
-test-drills: build-dev ## the simulator's failover drills, with many more seeds than in `make test`
-	DRILLS=40 $(CARGO) test --locked --workspace --test simulation -- --skip every_seed
-
 .PHONY: test-upgrade
-test-upgrade: build-dev ## upgrade a running cluster from each earlier release, and downgrade it again
-	@for release in $(RELEASES); do
-	    REPLICAMQ_EARLIER=$$(tests/earlier $(CACHE) $$release)
-	    export REPLICAMQ_EARLIER
-	    $(CARGO) test --locked --workspace --test upgrade
-	done
+test-upgrade: build-dev ## upgrade a running cluster from the last release, and downgrade it again
+	@REPLICAMQ_EARLIER=$$(tests/earlier $(CACHE) $(LAST_RELEASE))
+	export REPLICAMQ_EARLIER
+	$(CARGO) test --locked --workspace --test upgrade
 
 .PHONY: test-install
 test-install: dist ## check the results of `make package`, `make install` and `cargo install --git`, and use the library by git URL
@@ -137,45 +137,23 @@ test-soak-long: build-dev ## three minutes of the soak, which check only its led
 	$(PYTEST) tests/soak --long
 	$(PYTHON) tests/soak/run --minutes 3 --failover-seconds 20 --ledger-only
 
-.PHONY: test-clients
-test-clients: test-stomp test-jms-cluster ## third-party clients in Python, Ruby, PHP, Perl, Java and a browser, against a real cluster
-
-.PHONY: test-stomp
-test-stomp: build-dev ## the STOMP part of test-clients
-	$(PYTEST) tests/stomp_py
-
-.PHONY: test-stomp-long
-test-stomp-long: build-dev ## the same with the slow tests
-	$(PYTEST) tests/stomp_py --long
+##= test-NAME[-long]: ## a folder of tests/README.md, and with -long its slow tests: admin, failover, jms-py, migration, network, protocols, site, stomp or xml
+.PHONY: $(FOLDER_SUITES)
+$(FOLDER_SUITES): build-dev
+	$(PYTEST) tests/$(or $(SUITE_FOLDER),$(word 2,$(subst -, ,$@))_py) $(if $(filter %-long,$@),--long) $(SUITE_OPTIONS)
 
 .PHONY: test-jms-cluster
-test-jms-cluster: build-dev ## the JMS part of test-clients
+test-jms-cluster: build-dev ## ActiveMQ's Java client against a real cluster
 	REPLICAMQ_IO_THREADS=2 $(PYTHON) tests/jms/run --against replicamq $(FIRST_TIER_FLAG)
 
 .PHONY: test-jms-long
 test-jms-long: build-dev ## the same with the slow tests and more master kills
 	$(PYTHON) tests/jms/run --against replicamq --long --rounds 10
 
-.PHONY: test-jms-py
-test-jms-py: build-dev ## JMS acknowledgements, transactions and competing consumers, with ActiveMQ's 5.x and 6.x clients
-	$(PYTEST) tests/jms_py
-
-.PHONY: test-jms-py-long
-test-jms-py-long: build-dev ## the same with the slow tests and many more master kills
-	$(PYTEST) tests/jms_py --long
-
 .PHONY: test-memory
 test-memory: build-dev ## the same clients against one standalone broker with the memory store, without the tests that restart it
 	$(PYTEST) tests/stomp_py --store memory --long
 	$(PYTHON) tests/jms/run --against memory --long
-
-.PHONY: test-admin
-test-admin: build-dev ## the console in a browser, the HTTP APIs, monitoring and access control
-	$(PYTEST) tests/admin_py
-
-.PHONY: test-admin-long
-test-admin-long: build-dev ## the same with the slow tests
-	$(PYTEST) tests/admin_py --long --ignore tests/admin_py/test_tokens_kubernetes.py
 
 .PHONY: test-tokens-long
 test-tokens-long: build-dev ## logins with the service account tokens of a real Kubernetes API server
@@ -186,30 +164,6 @@ test-tokens-long: build-dev ## logins with the service account tokens of a real 
 test-kubernetes: deps build-dev ## the Helm chart's variants and fault drills on a one-node Kubernetes (needs root; ONLY=name: matching tests)
 	deploy/deps kubernetes
 	$(PYTEST) tests/kubernetes_py --long $(if $(ONLY),-k '$(ONLY)')
-
-.PHONY: test-network
-test-network: build-dev ## networks of brokers, also with ActiveMQ at the other end
-	$(PYTEST) tests/network_py
-
-.PHONY: test-network-long
-test-network-long: build-dev ## the same with every variant, and two replicated groups under many failovers and broken links
-	$(PYTEST) tests/network_py --long
-
-.PHONY: test-failover
-test-failover: build-dev ## handovers, logins, slow disks, wrong clocks, silent machines and stale sites, with real clients
-	$(PYTEST) tests/failover_py
-
-.PHONY: test-failover-long
-test-failover-long: build-dev ## the same with the slow tests, which use Spring Boot and Camel
-	$(PYTEST) tests/failover_py --long
-
-.PHONY: test-site
-test-site: build-dev ## a standby site: attaching, switchover, forced promotion, and a ledger over a delayed and lossy link
-	$(PYTEST) tests/site_py
-
-.PHONY: test-site-long
-test-site-long: build-dev ## the same with more clusters and many more faults
-	$(PYTEST) tests/site_py --long
 
 .PHONY: test-stores
 test-stores: test-stores-py test-jms-sql ## the shared-directory and SQL stores, against real database servers
@@ -232,14 +186,6 @@ test-stores-long: build-dev ## the same under many faults, and the client suites
 	done
 	for store in shared postgres mariadb; do $(PYTEST) tests/stomp_py --store $$store --long; done
 
-.PHONY: test-protocols
-test-protocols: build-dev ## AMQP, MQTT, XMPP and SOAP clients, the HTTP and UDP transports, and messages between all protocols
-	$(PYTEST) tests/protocols_py
-
-.PHONY: test-protocols-long
-test-protocols-long: build-dev ## the same with the slow tests and many more master kills
-	$(PYTEST) tests/protocols_py --long
-
 .PHONY: test-jca
 test-jca: build-dev ## ActiveMQ's resource adapter with Spring and Bitronix, and SOAP over JMS
 	$(PYTHON) tests/jca/run --against replicamq --rounds 3
@@ -249,29 +195,10 @@ test-jca-long: build-dev ## its ledger through many master kills, and the same s
 	$(PYTHON) tests/jca/run --against replicamq --only LedgerTest --rounds 30
 	$(PYTHON) tests/jca/run --against activemq
 
-.PHONY: test-migration
-test-migration: build-dev ## activemq.xml, migrate, export, backup, resizing a cluster, and the commands that set one up
-	$(PYTEST) tests/migration_py
-
-.PHONY: test-migration-long
-test-migration-long: build-dev ## the same with the slow tests and many more kills
-	$(PYTEST) tests/migration_py --long
-
-.PHONY: test-xml
-test-xml: build-dev ## what clients observe under each setting of an activemq.xml
-	$(PYTEST) tests/differential_py
-
-.PHONY: test-xml-long
-test-xml-long: build-dev ## the same scenarios on ActiveMQ too, which confirms their expectations
-	$(PYTEST) tests/differential_py --long
-
 .PHONY: test-jms
 test-jms: deps $(if $(filter-out activemq,$(AGAINST)),build-dev) ## Java programs with ActiveMQ's own client, against ActiveMQ (AGAINST=replicamq, memory, shared, postgres, mariadb, mysql or journal: ours; ONLY=class: its tests; ROUNDS=n: kills)
 	@$(if $(filter mysql,$(AGAINST)),deploy/deps mysql)
 	$(PYTHON) tests/jms/run --long $(if $(AGAINST),--against $(AGAINST)) $(if $(ONLY),--only $(ONLY)) $(if $(ROUNDS),--rounds $(ROUNDS))
-
-.PHONY: test-deploy
-test-deploy: test-scripts test-manual ## test-scripts and test-manual
 
 .PHONY: test-scripts
 test-scripts: build-dev ## scripts, systemd units, and the container cluster where Docker is usable
@@ -289,7 +216,7 @@ test-manual: build-dev ## the commands and links in the documents
 	$(PYTEST) tests/deploy_py/test_documents.py
 
 .PHONY: test-deploy-long
-test-deploy-long: build-dev ## test-deploy and test-lanes with the slow tests, which include the stores in containers
+test-deploy-long: build-dev ## test-scripts, test-manual and test-lanes with the slow tests, which include the stores in containers
 	deploy/deps mysql
 	$(PYTEST) tests/deploy_py --long --ignore tests/deploy_py/test_released_rust.py
 	$(PYTEST) tests/benchmarks --long

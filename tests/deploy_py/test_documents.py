@@ -14,7 +14,7 @@ import time
 import pytest
 
 from conftest import ROOT, tracked
-from support import makefiles
+from support import make_targets
 
 DOCUMENTS = tracked("*.md")
 BLOCK = re.compile(r"^```sh run( serve)?\n(.*?)^```$", re.MULTILINE | re.DOTALL)
@@ -106,9 +106,8 @@ def test_links_to_sections_lead_to_headings(name):
 def test_what_a_document_names_exists(name):
     """Make targets and paths in backticks."""
     text = (ROOT / name).read_text()
-    targets = set(re.findall(r"^([a-z-]+):", makefiles(), re.MULTILINE))
     for target in re.findall(r"`make ([a-z-]+)", text):
-        assert target in targets, f"make {target}"
+        assert target in make_targets(), f"make {target}"
     for path in re.findall(r"`((?:deploy|docs|tests|broker|replication|proto)/[\w./@-]+)`", text):
         assert (ROOT / path).exists(), path
 

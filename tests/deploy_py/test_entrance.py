@@ -1,13 +1,13 @@
-"""`make` lists few targets, and the targets and paths that a release offered still exist."""
+"""`make` lists few targets, and `make help-all` the others."""
 
 import os
 import re
 import subprocess
 
-from released.support import HERE
-from support import ROOT, makefiles
+from support import ROOT, make_targets
 
 MAIN_TARGETS_MAX = 15
+FOLDER_SUITES = "test-NAME[-long]"
 
 
 def listed(*arguments: str) -> list[str]:
@@ -19,10 +19,6 @@ def listed(*arguments: str) -> list[str]:
     return targets
 
 
-def recorded(name: str) -> set[str]:
-    return {line for line in (HERE / name).read_text().splitlines() if not line.startswith("#")}
-
-
 def test_make_lists_at_most_fifteen_targets() -> None:
     targets = listed()
     assert len(targets) <= MAIN_TARGETS_MAX
@@ -30,14 +26,7 @@ def test_make_lists_at_most_fifteen_targets() -> None:
 
 
 def test_help_and_help_all_list_every_target_once() -> None:
-    phony = " ".join(re.findall(r"^\.PHONY: (.+)", makefiles(), re.MULTILINE)).split()
-    described = re.findall(r"^([\w-]+):.*## ", makefiles(), re.MULTILINE)
-    assert sorted(listed("help") + listed("help-all")) == sorted({*phony, *described})
-
-
-def test_every_released_target_exists() -> None:
-    assert recorded("make-targets.txt") - {*listed("help"), *listed("help-all")} == set()
-
-
-def test_every_released_path_exists() -> None:
-    assert {path for path in recorded("deploy-paths.txt") if not (ROOT / path).exists()} == set()
+    descriptions = subprocess.check_output(["make", "help-all"], cwd=ROOT, text=True)
+    names = re.split(", | or ", re.search(rf"{re.escape(FOLDER_SUITES)} .*: (.*)", descriptions)[1])
+    suites = [f"test-{name}{suffix}" for name in names for suffix in ("", "-long")]
+    assert sorted(listed("help") + listed("help-all") + suites) == sorted({*make_targets(), FOLDER_SUITES})

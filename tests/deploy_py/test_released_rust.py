@@ -1,6 +1,4 @@
-"""The public Rust items of every release still exist, with the same signatures."""
-
-import gzip
+"""The embedding API of the last release still exists, with the same signatures."""
 
 import pytest
 
@@ -9,15 +7,9 @@ from released.support import HERE
 from test_released_data import RELEASES
 
 
-@pytest.fixture(scope="module")
-def items():
-    return public_items()
-
-
 # Rustdoc may get only idle CPU time.
 @pytest.mark.timeout(3600)
-@pytest.mark.parametrize("release", RELEASES)
-def test_no_public_item_is_removed_or_changed(items, release):
-    released = gzip.decompress((HERE / release / "rust.txt.gz").read_bytes()).decode().splitlines()
-    missing = sorted(set(released) - items)
+def test_no_public_item_is_removed_or_changed():
+    released = (HERE / RELEASES[-1] / "rust.txt").read_text().splitlines()
+    missing = sorted(set(released) - public_items())
     assert not missing, "\n".join(missing)

@@ -41,8 +41,7 @@ def test_a_second_deps_changes_nothing():
     assert "all there" in done.stdout
 
 
-# Release 0.1.0 documented deploy/figures.
-@pytest.mark.parametrize("name", ["tests/benchmarks/figures", "deploy/figures", "tests/jms/figures", "tests/jms/run"])
+@pytest.mark.parametrize("name", ["tests/benchmarks/figures", "tests/jms/run"])
 def test_a_script_finds_its_modules_from_any_directory(name, tmp_path):
     done = subprocess.run([sys.executable, ROOT / name, "--help"], cwd=tmp_path, capture_output=True, text=True)
     assert done.returncode == 0, done.stderr

@@ -2,7 +2,6 @@
 
 import re
 import subprocess
-import tomllib
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
@@ -14,8 +13,6 @@ from support import ROOT
 from support.clients import chromium
 
 PAGES = sorted(page.stem for page in (ROOT / "docs").glob("*.md") if page.name != "README.md")
-REDIRECTS = tomllib.loads((ROOT / "deploy/package/book.toml").read_text())["output"]["html"]["redirect"]
-MOVED = {Path(old).stem: new for old, new in REDIRECTS.items() if "#" not in old}
 
 
 def listed_in(name: str) -> list[str]:
@@ -38,7 +35,7 @@ def site(tmp_path_factory):
 
 
 def test_the_contents_list_every_page_once():
-    assert sorted([*listed_in("README.md"), *listed_in("development.md"), *MOVED]) == PAGES
+    assert sorted([*listed_in("README.md"), *listed_in("development.md")]) == PAGES
 
 
 def test_the_search_covers_the_manual_but_not_the_internals(site: Path) -> None:
@@ -60,20 +57,10 @@ def test_the_navigation_folds_the_internals_away(site: Path) -> None:
         expect(internal).to_be_hidden()
 
 
-@pytest.mark.long
-def test_an_old_address_leads_to_the_same_section(site: Path) -> None:
-    with chromium.launch() as browser:
-        page = browser.new_page(offline=True)
-        page.goto((site / "jms-acknowledgements.html").as_uri() + "#stale-copies")
-        expect(page.locator("main :target")).to_have_text("Stale copies")
-
-
 def test_links_and_anchors_resolve_inside_the_site(site):
     pages = {path: lxml.html.fromstring(path.read_text()) for path in site.glob("*.html")}
     assert {path.stem for path in pages} >= set(PAGES)
     anchors = {path: set(page.xpath("//@id")) for path, page in pages.items()}
-    # A redirect passes the fragment on.
-    anchors |= {site / f"{old}.html": anchors[site / new] for old, new in MOVED.items()}
     files = {path for path in site.rglob("*") if path.is_file()}
     broken = []
     for path, page in pages.items():

@@ -56,7 +56,7 @@ def first_plan(also: list[str]) -> list[Suite]:
 
 
 def ci_plan(also: list[str], variables: str = "FIRST_TIER=omit") -> list[Suite]:
-    """`make test-ci`. The list of Rust items follows clippy, whose check of the dependencies it reuses."""
+    """`make test-ci`. The check of the embedding API follows clippy, whose check of the dependencies it reuses."""
     timing, not_timing = f"{variables} MARKED=timing", f"{variables} MARKED='not timing'"
     idle = [
         BUILD_TESTS,

@@ -1,4 +1,4 @@
-"""The three tiers together run every test, and the suite names of earlier releases still exist."""
+"""The three tiers together run every test."""
 
 import os
 import re
@@ -8,16 +8,10 @@ import subprocess
 import pytest
 
 from plans import ci_plan, every_suite, first_plan, long_plan
-from support import ROOT, makefiles
+from support import ROOT, make_targets
 
 PYTEST_FOLDERS = {path.parent.name for path in ROOT.glob("tests/*/test_*.py")} - {"released"}
 ONLY_LONG = {"install_py", "kubernetes_py"}
-RELEASED_SUITES = """
-    build-tests rust-cluster rust-nemesis rust-simulation rust-unit test-admin test-admin-timing test-doc test-failover
-    test-failover-timing test-jca test-jms-cluster test-jms-py test-jms-sql test-lanes test-manual test-manual-timing
-    test-migration test-network test-network-timing test-protocols test-protocols-timing test-rust-api test-scripts
-    test-site test-soak-judge test-stomp test-stomp-timing test-stores-py test-stores-py-timing test-xml
-"""
 
 
 def dry_run(*arguments):
@@ -42,7 +36,7 @@ def long_tier():
 
 
 def test_every_long_target_is_a_suite_and_every_suite_has_a_target():
-    targets = set(re.findall(r"^([a-z-]+):", makefiles(), re.MULTILINE))
+    targets = make_targets()
     used = {re.search(r"make (?:--\S+ )*(\S+)", suite.command)[1] for suite in every_suite([])}
     assert {name for name in targets if re.fullmatch("test-.+-long", name)} <= used <= targets
 
@@ -76,10 +70,6 @@ def test_every_rust_profile_is_a_suite_and_the_long_ones_say_so():
     profiles = set(re.findall(r"^\[profile\.([a-z-]+)\]", (ROOT / "tests/nextest.toml").read_text(), re.MULTILINE))
     assert {f"rust-{name}" for name in profiles - {"default"}} <= {suite.name for suite in every_suite([])}
     assert all("LONG=1" in suite.command for suite in long_plan(1) if suite.name.startswith("rust-"))
-
-
-def test_released_suites_can_be_named():
-    assert set(RELEASED_SUITES.split()) <= {suite.name for suite in every_suite([])}
 
 
 @pytest.mark.parametrize(

@@ -3,12 +3,12 @@
 
     REPLICAMQ_BIN=BINARY tests/released/record_interfaces.py tests/released/VERSION
 
-The results are VERSION/surface.json and VERSION/rust.txt.gz. The tests test_released_surface.py and
-test_released_rust.py in tests/deploy_py require every later build to offer all that they list.
+The results are VERSION/surface.json and VERSION/rust.txt. The tests test_released_surface.py and
+test_released_rust.py in tests/deploy_py require the next release to offer all that they list.
+Delete the lists of the release before.
 """
 
 import argparse
-import gzip
 import json
 import sys
 import tempfile
@@ -28,7 +28,7 @@ def main() -> None:
     folder.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory() as scratch:
         (folder / "surface.json").write_text(json.dumps(surface(Path(scratch)), indent=1) + "\n")
-    (folder / "rust.txt.gz").write_bytes(gzip.compress("\n".join(sorted(public_items())).encode(), mtime=0))
+    (folder / "rust.txt").write_text("\n".join(sorted(public_items())) + "\n")
 
 
 if __name__ == "__main__":

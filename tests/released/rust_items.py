@@ -1,6 +1,6 @@
-"""Lists the public Rust items of the library crates, with their signatures, from rustdoc's JSON.
+"""Lists the embedding API, with its signatures and Cargo features, from rustdoc's JSON.
 
-Re-exports between the crates are followed and types are named without their module, so an item may move.
+Re-exports of the internal crates are followed and types are named without their module, so an item may move.
 """
 
 import json
@@ -14,12 +14,13 @@ from typing import Any
 from support import ROOT
 
 Json = Any
+PUBLIC_PACKAGES = ("replicamq", "replicamq-gateways")
 # Ends cycles of re-exports.
 DEPTH_MAX = 8
 SHAPES = {"tuple": "({})", "slice": "[{}]", "array": "[{}]", "impl_trait": "impl {}", "dyn_trait": "dyn {}"}
 # JSON output is unstable. Cargo must not see the variable, because it would compile the dependencies again.
 RUSTDOC = '#!/bin/sh\nRUSTC_BOOTSTRAP=1 exec rustdoc "$@"\n'
-RUSTDOC_FLAGS = "-D warnings -Z unstable-options --output-format json"
+RUSTDOC_FLAGS = "-D warnings -Z unstable-options --output-format json --document-hidden-items"
 
 
 def public_items() -> set[str]:
@@ -40,7 +41,14 @@ def public_items() -> set[str]:
         if "lib" in target["kind"] and not Path(package["manifest_path"]).is_relative_to(ROOT / "tests")
     ]
     output = Path(metadata["target_directory"], "doc")
-    return Crates({name: json.loads((output / f"{name}.json").read_text()) for name in libraries}).lines()
+    crates = Crates({name: json.loads((output / f"{name}.json").read_text()) for name in libraries})
+    features = {
+        f"{package['name']} has the feature {feature}"
+        for package in metadata["packages"]
+        if package["name"] in PUBLIC_PACKAGES
+        for feature in package["features"]
+    }
+    return features.union(*(crates.lines(name.replace("-", "_")) for name in PUBLIC_PACKAGES))
 
 
 def text(value: Json, owner: str = "Self") -> str:
@@ -70,12 +78,9 @@ class Crates:
             if place["crate_id"] == 0 and number in crate["index"]
         }
 
-    def lines(self) -> set[str]:
-        return {
-            line
-            for name, crate in self.crates.items()
-            for line in self.walk(crate, crate["index"][str(crate["root"])], name)
-        }
+    def lines(self, name: str) -> Iterator[str]:
+        crate = self.crates[name]
+        return self.walk(crate, crate["index"][str(crate["root"])], name)
 
     def find(self, crate: Json, number: int | None) -> tuple[Json, Json] | None:
         if str(number) in crate["index"]:
@@ -85,6 +90,8 @@ class Crates:
 
     def members(self, crate: Json, numbers: list[int | None], path: str, owner: str = "Self") -> Iterator[str]:
         for home, item in filter(None, (self.find(crate, number) for number in numbers)):
+            if is_hidden(item):
+                continue
             if not (use := item["inner"].get("use")):
                 yield from self.walk(home, item, f"{path}::{item['name']}", owner)
             elif not (found := self.find(home, use["id"])):
@@ -120,9 +127,14 @@ class Crates:
                     yield f"{path} implements {text(block['trait'], item['name'])}"
 
 
+def is_hidden(item: Json) -> bool:
+    """Rustdoc includes hidden items, because a visible re-export may lead into a hidden module."""
+    return "doc(hidden)" in json.dumps(item["attrs"])
+
+
 def is_promised(block: Json) -> bool:
     """Of the implementations that the compiler adds, only Send and Sync count."""
     name = block["trait"]["path"]
-    if block["blanket_impl"] or block["is_negative"] or "Structural" in name:
+    if block["blanket_impl"] or block["is_negative"] or "Structural" in name or name == "TrivialClone":
         return False
     return not block["is_synthetic"] or name in ("Send", "Sync")
