@@ -87,6 +87,7 @@ fn fail_over_between_builds(cluster: &mut Cluster, load: &Load, build: &Path) {
     for _ in 0..FAILOVERS_MAX {
         let master = cluster.master();
         load.goes_on(100);
+        administer_between_builds(cluster);
         if cluster.nodes[master].binary == build {
             one = true;
         } else {
@@ -100,6 +101,37 @@ fn fail_over_between_builds(cluster: &mut Cluster, load: &Load, build: &Path) {
         cluster.start_all();
     }
     panic!("{FAILOVERS_MAX} failovers, and only one build was ever master");
+}
+
+/// The commands of either build work through every node, which forwards them to the master.
+fn administer_between_builds(cluster: &Cluster) {
+    cluster.complete();
+    let epoch = cluster.epoch();
+    for tool in [process::binary(), earlier()] {
+        for node in &cluster.nodes {
+            let check = |command: &str, expected: &str| {
+                let words: Vec<&str> = command.split(' ').collect();
+                let (succeeded, output) = node.run_tool(&tool, &words);
+                let (tool, node) = (tool.display(), node.binary.display());
+                assert!(
+                    succeeded && output.contains(expected),
+                    "`{command}` of {tool} through {node}: {output}"
+                );
+            };
+            check("queue send inbox parcel", "");
+            check("queue move inbox outbox", "1 message");
+            check("queue browse outbox", "parcel");
+            check("queue show outbox", "outbox");
+            check("queue purge outbox", "1 message");
+            check("queue list", "upgraded");
+            check("queue delete outbox", "outbox");
+            check("durable list --json", "[]");
+            check("transactions --json", "transactions");
+            check("status", "upgraded");
+            check("cluster transfer --dry-run", "");
+        }
+    }
+    assert_eq!(cluster.epoch(), epoch, "a dry run moved the master");
 }
 
 /// Either build takes a checkpoint from whoever is master.

@@ -153,8 +153,12 @@ impl Node {
 
     /// Runs `replicamq cluster` with its configuration; what that said, and whether it did it.
     pub fn operate(&self, words: &[&str]) -> (bool, String) {
-        let output = command()
-            .arg("cluster")
+        self.run_tool(&binary(), &[&["cluster"], words].concat())
+    }
+
+    /// Runs a command of `binary` with this node's configuration. Returns whether it succeeded, and its output.
+    pub fn run_tool(&self, binary: &Path, words: &[&str]) -> (bool, String) {
+        let output = command_of(binary, None, None)
             .args(words)
             .arg("--config")
             .arg(&self.configuration)
