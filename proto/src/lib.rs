@@ -7,6 +7,8 @@ mod base64_text;
 mod destination_status;
 #[cfg(feature = "grpc")]
 mod history_change;
+#[cfg(feature = "grpc")]
+mod http2;
 pub mod reported;
 #[cfg(feature = "grpc")]
 mod site_status;
@@ -14,6 +16,9 @@ mod site_status;
 pub mod steps;
 #[cfg(feature = "grpc")]
 mod unary;
+
+#[cfg(feature = "grpc")]
+pub use http2::is_not_http2;
 
 /// Store operations and stored messages: what stays on disk.
 pub mod store {

@@ -1,14 +1,15 @@
 //! `replicamq check`: a node's health as an exit code.
 
+use std::ops::ControlFlow::{Break, Continue};
 use std::time::Duration;
 
 use anyhow::bail;
 use clap::{Args, ValueEnum};
 use replicamq_config::Interval;
-use replicamq_proto::admin::v1::HealthResponse;
-use tokio::time::{Instant, sleep};
+use replicamq_proto::admin::v1::{HealthRequest, HealthResponse};
+use tokio::time::Instant;
 
-use crate::status::{Access, AskError, NodeArgs, health};
+use crate::status::{Access, AskError, Client, NodeArgs, QUERY_TIMEOUT, call_within, poll};
 use crate::terminal;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -74,7 +75,14 @@ impl Test {
     }
 
     async fn run(self, access: &Access) -> anyhow::Result<String> {
-        let health = health(access, self != Self::CanStop).await?;
+        let local = self != Self::CanStop;
+        let health = call_within(
+            access,
+            HealthRequest { local },
+            QUERY_TIMEOUT,
+            Client::health,
+        )
+        .await?;
         // A node tells its name only after a login.
         let node = match health.node.as_str() {
             "" => access.address.authority(),
@@ -92,20 +100,21 @@ pub async fn check(args: CheckArgs) -> anyhow::Result<()> {
     let patience = args.wait.map_or(Duration::ZERO, |Interval(wait)| wait);
     let began = Instant::now();
     let mut may_lack_users = args.wait.is_some();
-    loop {
-        match args.test.run(&access).await {
-            Ok(verdict) => return terminal::print(&[verdict]),
-            Err(error)
-                if may_lack_users
-                    && matches!(error.downcast_ref(), Some(AskError::Login { .. })) =>
-            {
-                may_lack_users = false;
-                await_users(&access, patience.saturating_sub(began.elapsed())).await?;
-            }
-            Err(error) if began.elapsed() >= patience || is_permanent(&error) => return Err(error),
-            Err(_) => sleep(RETRY_PAUSE).await,
+    let verdict = poll(patience, RETRY_PAUSE, async || {
+        let mut verdict = args.test.run(&access).await;
+        let is_login =
+            |it: &anyhow::Error| matches!(it.downcast_ref(), Some(AskError::Login { .. }));
+        if verdict.as_ref().is_err_and(is_login) && std::mem::take(&mut may_lack_users) {
+            await_users(&access, patience.saturating_sub(began.elapsed())).await?;
+            verdict = args.test.run(&access).await;
         }
-    }
+        match verdict {
+            Ok(verdict) => Ok(Break(verdict)),
+            Err(error) if is_permanent(&error) => Err(error),
+            Err(error) => Ok(Continue(error)),
+        }
+    });
+    terminal::print(&[verdict.await?])
 }
 
 /// A new node knows no user until it is ready. The wait uses no login, because repeated failures would lock the user out.
@@ -115,27 +124,18 @@ async fn await_users(access: &Access, limit: Duration) -> anyhow::Result<()> {
         token: None,
         ..access.clone()
     };
-    let began = Instant::now();
-    loop {
-        match Test::Ready.run(&anonymous).await {
-            Ok(_) => return Ok(()),
-            Err(error) if is_permanent(&error) => return Ok(()),
-            Err(error) if began.elapsed() >= limit => {
-                return Err(
-                    error.context("the login was refused, and the node may not know its users yet")
-                );
-            }
-            Err(_) => sleep(RETRY_PAUSE).await,
-        }
-    }
+    poll(limit, RETRY_PAUSE, async || {
+        Ok(match Test::Ready.run(&anonymous).await {
+            Err(error) if !is_permanent(&error) => Continue(
+                error.context("the login was refused, and the node may not know its users yet"),
+            ),
+            _ => Break(()),
+        })
+    })
+    .await
 }
 
 fn is_permanent(error: &anyhow::Error) -> bool {
     let error = error.downcast_ref::<AskError>();
-    error.is_some_and(|error| {
-        !matches!(
-            error,
-            AskError::Unreachable { .. } | AskError::Failed { .. }
-        )
-    })
+    error.is_some_and(|error| !error.is_transient())
 }

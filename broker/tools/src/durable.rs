@@ -4,14 +4,14 @@ use anyhow::bail;
 use clap::{Args, Subcommand};
 use replicamq_core::DestinationKind;
 use replicamq_proto::admin::v1::{
-    CreateDurableRequest, DurableStatus, OperateRequest, QueueAction,
+    CreateDurableRequest, DurableStatus, OperateRequest, QueueAction, StatusRequest,
 };
 use serde_json::json;
 
 use crate::confirm::Confirm;
 use crate::inspect::history::undo::Undo;
 use crate::inspect::{Client, Common, backlog, named};
-use crate::status::{NodeArgs, call, durables, operate};
+use crate::status::{NodeArgs, RetryingClient, call, query_status};
 use crate::terminal;
 use replicamq_transport::clock;
 
@@ -122,7 +122,12 @@ pub async fn durable(args: DurableArgs) -> anyhow::Result<()> {
 }
 
 async fn list(args: &ListArgs) -> anyhow::Result<Vec<String>> {
-    let mut answer = durables(&args.node.access()?).await?;
+    let request = StatusRequest {
+        local: false,
+        with_durables: true,
+        without_destinations: true,
+    };
+    let mut answer = query_status(&args.node.access()?, request).await?;
     crate::site::require_active(&answer)?;
     if answer.master.is_empty() {
         bail!(
@@ -167,13 +172,13 @@ async fn delete(args: DeleteArgs) -> anyhow::Result<()> {
         dry_run,
         confirm,
     } = args;
-    let access = node.access()?;
-    let undo = Undo::plan(&access, (Some(&client_id), &name), None).await?;
+    let client = RetryingClient::new(node.access()?);
+    let undo = Undo::plan(&client, (Some(&client_id), &name), None).await?;
     if !dry_run {
         undo.confirm(
             confirm,
             &format!("subscription {name} and its messages"),
-            &access,
+            client.access(),
         )?;
     }
     let request = OperateRequest {
@@ -184,14 +189,15 @@ async fn delete(args: DeleteArgs) -> anyhow::Result<()> {
         operation: undo.operation,
         ..OperateRequest::default()
     };
-    let waited = operate(&access, request).await?.done;
+    // A repetition would fail, or delete a subscription that its client has created again.
+    let waited = call(client.access(), request, Client::operate).await?.done;
     let done = if dry_run { "Would delete" } else { "Deleted" };
     let mut lines = vec![format!("{done} {name} with {waited} pending messages.")];
     if dry_run {
         lines.extend(undo.prediction());
         return terminal::print(&lines);
     }
-    let recorded = undo.recorded(&access).await;
+    let recorded = undo.recorded(&client).await;
     // The depth of a subscription can be an upper bound.
     let recorded_count = recorded.as_ref().map(|it| it.messages).filter(|it| *it > 0);
     let deleted = recorded_count.unwrap_or(waited);

@@ -18,14 +18,11 @@ use std::time::{Duration, UNIX_EPOCH};
 use anyhow::bail;
 use clap::Args;
 use replicamq_core::DestinationKind;
-use replicamq_proto::admin::v1::admin_client::AdminClient;
 use serde::Serialize;
-use tonic::transport::Channel;
 
+pub(crate) use crate::status::Client;
 use crate::status::NodeArgs;
 use crate::terminal;
-
-pub(crate) type Client = AdminClient<Channel>;
 
 /// The largest page of a list that the master has in memory.
 pub(crate) const ALL: u32 = 1_000_000;

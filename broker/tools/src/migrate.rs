@@ -28,9 +28,8 @@ use replicamq_transport::tls::Trust;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-use crate::archive::RetryingClient;
 use crate::client::{BrokerUri, Opening};
-use crate::status::NodeArgs;
+use crate::status::{NodeArgs, RetryingClient};
 use clients::Clients;
 use connection::{Source, unique_id};
 use drain::Sink;

@@ -11,9 +11,9 @@ use crate::inspect::browse::{BrowseArgs, browse};
 use crate::inspect::dead_letters::{DeadLettersArgs, dead_letters};
 use crate::inspect::destination::Target;
 use crate::inspect::send::Outgoing;
-use crate::status::NodeArgs;
-pub(crate) use work::id_selector;
+use crate::status::{NodeArgs, RetryingClient};
 use work::{Chosen, Work};
+pub(crate) use work::{UNCERTAIN_COUNT, id_selector};
 
 /// List, inspect and manage queues, and browse, send, move, copy, retry or delete their messages.
 ///
@@ -229,5 +229,5 @@ pub async fn queue(args: QueueArgs) -> anyhow::Result<()> {
             args.node,
         ),
     };
-    work.run(&node.access()?).await
+    work.run(&RetryingClient::new(node.access()?)).await
 }

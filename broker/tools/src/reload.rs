@@ -2,12 +2,17 @@
 
 pub mod verdict;
 
+use std::time::Duration;
+
 use anyhow::ensure;
 use clap::Args;
 use replicamq_proto::admin::v1::{NodeReload, ReloadRequest};
 
-use crate::status::{self, NodeArgs};
+use crate::status::{Client, NodeArgs, call_within};
 use crate::terminal::{self, escape};
+
+/// The node asks every other node twice, and may wait for each.
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Apply changed users, permission rules, roles, policies and log level without a restart.
 ///
@@ -44,7 +49,7 @@ pub async fn reload(args: ReloadArgs) -> anyhow::Result<()> {
     let request = ReloadRequest { local, dry_run };
     let response = match args.pid {
         Some(pid) => verdict::request(pid).await?,
-        None => status::reload(&args.node.access()?, request).await?,
+        None => call_within(&args.node.access()?, request, TIMEOUT, Client::reload).await?,
     };
     let lines = if args.json {
         vec![serde_json::to_string(&response)?]

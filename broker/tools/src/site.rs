@@ -4,6 +4,7 @@ mod recovery;
 mod report;
 mod switch;
 
+use std::ops::ControlFlow::{Break, Continue};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
@@ -16,7 +17,7 @@ use replicamq_proto::reported::{ReportedSiteRole, SiteState};
 pub(crate) use self::report::summary;
 pub use self::switch::switchover;
 use crate::inspect::Client;
-use crate::status::{Access, AskError, call, call_within};
+use crate::status::{Access, AskError, call, call_within, poll};
 
 /// Longer than a replica waits for its master.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -88,25 +89,22 @@ async fn query(access: &Access) -> anyhow::Result<(SiteStatus, StatusResponse)> 
 /// Like [`site_status`], but waits briefly for an election, and fails without a master.
 async fn known_status(access: &Access) -> anyhow::Result<SiteStatus> {
     const ELECTION_TIME: Duration = Duration::from_secs(5);
-    let began = tokio::time::Instant::now();
-    loop {
+    poll(ELECTION_TIME, POLL_INTERVAL, async || {
         let (site, status) = query(access).await?;
         if site.is_known() {
             // Only the store remembers the site: its keys are missing from the configuration.
             ensure!(!site.name.is_empty(), "{}", site.problem);
-            return Ok(site);
+            return Ok(Break(site));
         }
         let mut reasons = [&*status.no_master, &*status.incomplete].into_iter();
-        ensure!(
-            began.elapsed() < ELECTION_TIME,
+        let reason = reasons.find(|one| !one.is_empty());
+        Ok(Continue(anyhow!(
             "the site {} has no working master: {}",
             site.name,
-            reasons
-                .find(|one| !one.is_empty())
-                .unwrap_or("it is starting")
-        );
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
+            reason.unwrap_or("it is starting")
+        )))
+    })
+    .await
 }
 
 /// Performs `action`, provided that the site still has the generation that the operator saw.
@@ -158,11 +156,4 @@ fn failure(error: AskError) -> anyhow::Error {
         AskError::Failed { address, reason } => anyhow!("{address}: {reason}"),
         error => error.into(),
     }
-}
-
-fn is_temporary(error: &AskError) -> bool {
-    matches!(
-        error,
-        AskError::Unreachable { .. } | AskError::Failed { .. }
-    )
 }

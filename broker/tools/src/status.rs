@@ -4,25 +4,27 @@ mod ask;
 mod events;
 mod login;
 mod peers;
+mod poll;
 mod report;
+mod retry;
 
 use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
+use replicamq_proto::admin::v1::StatusRequest;
 use replicamq_transport::tls::Trust;
 use tokio::time::sleep;
 
-pub(crate) use ask::call::{call, call_within};
-pub use ask::{
-    Access, AskError, ask, durables, hand_over, health, operate, transactions, transfer,
-};
-pub(crate) use ask::{membership, reload};
+pub use ask::{Access, AskError, Client, QUERY_TIMEOUT, call, call_within};
 pub use events::{Election, Problem};
 pub(crate) use login::LoginArgs;
 pub use peers::NetworkPeer;
+pub(crate) use poll::query_status;
+pub use poll::{membership, poll};
 pub use report::{Destination, Report, role_label};
+pub(crate) use retry::RetryingClient;
 
 use crate::terminal;
 use replicamq_config::{self as config, AdminUrl, Interval};
@@ -182,13 +184,15 @@ fn show(report: &Report, args: &StatusArgs) -> io::Result<()> {
 
 pub async fn status(args: StatusArgs) -> anyhow::Result<()> {
     let access = args.node.access()?;
+    let request = StatusRequest {
+        local: args.local,
+        ..StatusRequest::default()
+    };
     loop {
-        match ask(&access, args.local).await {
+        match query_status(&access, request).await {
             Ok(answer) => show(&Report::from(answer), &args).map_err(terminal::Output)?,
             // The node may be back in a moment, and somebody watches for that.
-            Err(error @ (AskError::Unreachable { .. } | AskError::Failed { .. }))
-                if args.watch.is_some() =>
-            {
+            Err(error) if error.is_transient() && args.watch.is_some() => {
                 terminal::remark(&error.to_string());
             }
             Err(error) => return Err(error.into()),

@@ -4,7 +4,7 @@ use clap::Args;
 use replicamq_proto::admin::v1::{TransactionStatus, TransactionsRequest};
 use serde_json::json;
 
-use crate::status::{NodeArgs, transactions as ask};
+use crate::status::{Client, NodeArgs, call};
 use crate::terminal;
 use replicamq_transport::clock;
 
@@ -58,7 +58,9 @@ pub async fn transactions(args: TransactionsArgs) -> anyhow::Result<()> {
         xid,
         decision,
     };
-    let known = ask(&access, request).await?.transactions;
+    let known = call(&access, request, Client::transactions)
+        .await?
+        .transactions;
     let lines = if args.json {
         vec![json!({ "transactions": known.iter().map(object).collect::<Vec<_>>() }).to_string()]
     } else {

@@ -189,16 +189,9 @@ fn report(shared: &Shared, node: &NodeId, status: &Status) {
 }
 
 /// Something else than replication answers at a node's address: another of its ports, most
-/// likely. tonic gives what is no HTTP/2 no code of its own.
+/// likely.
 pub(crate) fn is_other_port(status: &Status) -> bool {
-    let mut error: Option<&dyn std::error::Error> = Some(status);
-    while let Some(inner) = error {
-        if inner.to_string().contains("frame with invalid size") {
-            return true;
-        }
-        error = inner.source();
-    }
-    status.code() == Code::Unimplemented
+    status.code() == Code::Unimplemented || replicamq_proto::is_not_http2(status)
 }
 
 /// A stream to a master, until it ends.

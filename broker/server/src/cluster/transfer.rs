@@ -1,17 +1,19 @@
 //! `replicamq cluster transfer`: another node is to be master.
 
+use std::ops::ControlFlow::{Break, Continue};
 use std::time::Duration;
 
-use anyhow::bail;
+use anyhow::{Context, anyhow, ensure};
 use clap::Args;
 use replicamq_config::MemberRole;
 use replicamq_proto::admin::v1::{
-    HandOverRequest, HandOverResponse, StatusResponse, TransferRequest,
+    HandOverRequest, HandOverResponse, StatusResponse, TransferRequest, TransferResponse,
 };
-use tokio::time::sleep;
 
 use super::print;
-use replicamq_tools::status::{NodeArgs, ask, hand_over, transfer as begin};
+use replicamq_tools::status::{
+    Client, NodeArgs, QUERY_TIMEOUT, call, call_within, membership, poll,
+};
 use replicamq_tools::terminal;
 use replicamq_transport::clock;
 
@@ -55,62 +57,53 @@ pub(super) struct TransferArgs {
 
 pub(super) async fn transfer(args: &TransferArgs) -> anyhow::Result<()> {
     let access = args.node.access()?;
-    let request = TransferRequest {
-        to: args.to.clone().unwrap_or_default(),
-        local: false,
-        dry_run: args.dry_run,
-        force: args.force,
-    };
-    let drain = HandOverRequest {
-        to: request.to.clone(),
-        force: args.force,
-        drain_ms: args
-            .drain
-            .map(|it| u64::try_from(it.as_millis()).unwrap_or(u64::MAX)),
-    };
-    let drained = if args.dry_run {
-        None
-    } else {
-        hand_over(&access, drain).await?
-    };
-    let begun = match drained.inspect(report).and_then(|it| it.transfer) {
-        Some(begun) => begun,
-        None => begin(&access, request).await?,
-    };
+    let (to, force) = (args.to.clone().unwrap_or_default(), args.force);
     if args.dry_run {
+        // `HandOver` has no dry run.
+        let request = TransferRequest {
+            to,
+            force,
+            dry_run: true,
+            local: false,
+        };
+        let planned = call(&access, request, Client::transfer).await?;
         return print(&[
-            format!("{} would hand over to {}.", begun.from, begun.to),
+            format!("{} would hand over to {}.", planned.from, planned.to),
             "Nothing was changed: --dry-run.".to_owned(),
         ]);
     }
+    let milliseconds = |it: Duration| u64::try_from(it.as_millis()).unwrap_or(u64::MAX);
+    let drain_ms = args.drain.map(milliseconds);
+    let request = HandOverRequest {
+        to,
+        force,
+        drain_ms,
+    };
+    let timeout = QUERY_TIMEOUT * 2 + Duration::from_millis(request.drain_ms());
+    let drained = call_within(&access, request, timeout, Client::hand_over).await?;
+    report(&drained);
+    let TransferResponse { from, to, epoch } =
+        drained.transfer.context("the master named no successor")?;
     let since = clock::now();
-    while since.elapsed() < PATIENCE {
+    let (master, epoch) = poll(PATIENCE, LOOK_EVERY, async || {
         // A node whose role changes may not answer at this moment.
-        if let Ok(status) = ask(&access, true).await
-            && let Some(master) = master_after(&status, begun.epoch)
-        {
-            if master != begun.to {
-                bail!(
-                    "{master} became master in epoch {} instead of {}: see the log of {}",
-                    status.epoch,
-                    begun.to,
-                    begun.to
-                );
-            }
-            return print(&[format!(
-                "{master} is master in epoch {}, after {} ms.",
-                status.epoch,
-                since.elapsed().as_millis()
-            )]);
-        }
-        sleep(LOOK_EVERY).await;
-    }
-    bail!(
-        "{} has not taken over from {} yet. The role can still move if ZooKeeper or a disk is slow: check `replicamq status`, and the log of {}",
-        begun.to,
-        begun.from,
-        begun.to
-    )
+        let status = membership(&access).await.unwrap_or_default();
+        Ok(match master_after(&status, epoch) {
+            Some(master) => Break((master.to_owned(), status.epoch)),
+            None => Continue(anyhow!(
+                "{to} has not taken over from {from} yet. The role can still move if ZooKeeper or a disk is slow: check `replicamq status`, and the log of {to}"
+            )),
+        })
+    })
+    .await?;
+    ensure!(
+        master == to,
+        "{master} became master in epoch {epoch} instead of {to}: see the log of {to}"
+    );
+    let ms = since.elapsed().as_millis();
+    print(&[format!(
+        "{master} is master in epoch {epoch}, after {ms} ms."
+    )])
 }
 
 fn report(drained: &HandOverResponse) {

@@ -4,7 +4,8 @@ use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use replicamq_tools::status::{Access, health};
+use replicamq_proto::admin::v1::HealthRequest;
+use replicamq_tools::status::{Access, Client, QUERY_TIMEOUT, call_within};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -28,7 +29,8 @@ pub(super) async fn broker(pod: &Pod, access: &Access) -> Health {
     if pod.ip.is_none() {
         return failing(State::Unreachable, NO_ADDRESS.to_owned());
     }
-    let response = match health(access, false).await {
+    let request = HealthRequest { local: false };
+    let response = match call_within(access, request, QUERY_TIMEOUT, Client::health).await {
         Ok(response) => response,
         Err(error) => return failing(State::Unreachable, error.to_string()),
     };
@@ -39,10 +41,8 @@ pub(super) async fn broker(pod: &Pod, access: &Access) -> Health {
             format!("its address leads to the node {}", response.node),
         );
     }
-    // The master of a standby site serves no clients, and release 0.2.0 reports only `is_master`.
-    let is_leader = response.is_leader || response.is_master;
     Health {
-        state: match (is_leader, response.is_ready) {
+        state: match (response.is_leader, response.is_ready) {
             (true, _) => State::Leader,
             (false, true) => State::Follower,
             (false, false) => State::OutOfSync,

@@ -8,7 +8,7 @@ use std::time::{Duration, UNIX_EPOCH};
 use clap::Args;
 use futures::future::join_all;
 use replicamq_config::{AdminUrl, Interval, ZooKeeperState};
-use replicamq_tools::status::{Access, TokenArgs, ask};
+use replicamq_tools::status::{Access, TokenArgs, membership};
 use replicamq_transport::clock;
 use replicamq_transport::tls::Trust;
 use serde_json::json;
@@ -204,7 +204,7 @@ impl Controller<'_> {
         let Some(pod) = set.pods.iter().find(|pod| is_due && pod.ip.is_some()) else {
             return Ok(());
         };
-        let Ok(status) = ask(&self.args.access(pod)?, true).await else {
+        let Ok(status) = membership(&self.args.access(pod)?).await else {
             return Ok(());
         };
         self.checked_size = Some(set.size);

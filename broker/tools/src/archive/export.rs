@@ -13,10 +13,9 @@ use tempfile::NamedTempFile;
 
 use super::exporter::Exporter;
 use super::file::{Item, Reader, VERSION, VERSION_WITHOUT_MQTT, Writer};
-use super::retry::RetryingClient;
 use super::selection::{Selection, SelectionArgs};
 use super::summary::Summary;
-use crate::status::{Access, NodeArgs};
+use crate::status::{Access, NodeArgs, RetryingClient};
 use crate::terminal;
 
 /// Copy queues, durable subscriptions, MQTT sessions, and retained and scheduled messages into a file.
@@ -156,8 +155,7 @@ impl Export {
         let jobs = self.spool_jobs(header.clone(), scratch).await?;
         let broker = self.exporter.targets(None).await?;
         self.summary.warnings = warnings(&broker);
-        self.selection.with_mqtt &=
-            broker.exports_mqtt && broker.mqtt_sessions + broker.retained_messages > 0;
+        self.selection.with_mqtt &= broker.mqtt_sessions + broker.retained_messages > 0;
         self.check_patterns().await?;
         let version = if self.selection.with_mqtt {
             VERSION
@@ -191,11 +189,7 @@ impl Export {
             }
             after = Some(of_kind(TargetKind::MqttSession));
         }
-        let page = self.exporter.targets(after).await?;
-        if !page.exports_mqtt {
-            bail!("the new master runs a release that cannot export MQTT sessions: upgrade it");
-        }
-        Ok(page.targets)
+        Ok(self.exporter.targets(after).await?.targets)
     }
 
     async fn check_patterns(&mut self) -> anyhow::Result<()> {
@@ -334,30 +328,12 @@ impl NumberSet {
 }
 
 fn warnings(broker: &ListTargetsResponse) -> Vec<String> {
-    let unless_exported = |count| if broker.exports_mqtt { 0 } else { count };
-    let left_out = [
-        (
-            unless_exported(broker.mqtt_sessions),
-            "persistent MQTT sessions and their messages",
-            "upgrade it, or use `replicamq backup`",
-        ),
-        (
-            unless_exported(broker.retained_messages),
-            "retained messages",
-            "upgrade it, or use `replicamq backup`",
-        ),
-        (
-            broker.prepared_transactions,
-            "prepared transactions",
-            "complete them first (see `replicamq transactions`)",
-        ),
-    ];
-    let present = left_out.into_iter().filter(|(count, ..)| *count > 0);
-    present
-        .map(|(count, name, remedy)| {
-            format!("{name} are not exported, and the broker has {count}: {remedy}")
-        })
-        .collect()
+    match broker.prepared_transactions {
+        0 => Vec::new(),
+        count => vec![format!(
+            "prepared transactions are not exported, and the broker has {count}: complete them first (see `replicamq transactions`)"
+        )],
+    }
 }
 
 #[cfg(test)]

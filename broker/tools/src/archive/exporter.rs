@@ -9,8 +9,7 @@ use replicamq_proto::archive::v1::{
 };
 use replicamq_proto::store::v1::Message;
 
-use super::retry::RetryingClient;
-use crate::status::AskError;
+use crate::status::{AskError, RetryingClient};
 
 #[derive(Debug)]
 pub(crate) struct Exporter {

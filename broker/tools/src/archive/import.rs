@@ -16,10 +16,9 @@ use super::existing::Existing;
 use super::exporter::Exporter;
 use super::file::{Item, Reader};
 use super::importer::{BATCH_BYTES_MAX, BATCH_ENTRIES_MAX, Importer};
-use super::retry::RetryingClient;
 use super::selection::{Selection, SelectionArgs};
 use super::summary::Summary;
-use crate::status::NodeArgs;
+use crate::status::{NodeArgs, RetryingClient};
 
 /// Load the messages of an export file into a broker.
 ///

@@ -13,8 +13,7 @@ use replicamq_proto::archive::v1::{
 };
 use replicamq_transport::clock;
 
-use super::retry::RetryingClient;
-use crate::status::Access;
+use crate::status::{Access, RetryingClient};
 use crate::terminal::{self, escape};
 
 /// The entries of one request, which may exceed the size only with a single entry.

@@ -2,17 +2,20 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::ops::ControlFlow::{Break, Continue};
 use std::time::Duration;
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, anyhow, ensure};
 use replicamq_config::{Endpoint, MemberRole};
-use replicamq_proto::admin::v1::{DestinationRequest, MemberStatus, StatusResponse};
-use tokio::time::{Instant, sleep};
+use replicamq_proto::admin::v1::{
+    DestinationRequest, HealthRequest, MemberStatus, StatusRequest, StatusResponse,
+};
 
 use super::DrillNode;
 use super::mode::{Mode, are_standbys_ready, has_role};
-use crate::inspect::Client;
-use crate::status::{Access, AskError, Report, ask, call, health, membership};
+use crate::status::{
+    AskError, Client, QUERY_TIMEOUT, Report, call, call_within, membership, poll, query_status,
+};
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -25,14 +28,6 @@ pub(super) struct Cluster {
     is_balanced: bool,
     versions: RefCell<BTreeMap<String, String>>,
     last_error: RefCell<Option<AskError>>,
-}
-
-/// Whether a later attempt could succeed.
-fn is_transient(error: &AskError) -> bool {
-    matches!(
-        error,
-        AskError::Unreachable { .. } | AskError::Failed { .. }
-    )
 }
 
 impl Cluster {
@@ -167,19 +162,20 @@ impl Cluster {
             return Ok(None);
         };
         let route = self.access(&master.node)?;
-        let status = self.verify(route, ask(&route.admin, false).await)?;
+        let status = query_status(&route.admin, StatusRequest::default()).await;
+        let status = self.verify(route, status)?;
         let is_complete = |it: &StatusResponse| !it.master.is_empty() && it.incomplete.is_empty();
         Ok(status.filter(is_complete).map(Report::from))
     }
 
     /// Why the master must not be stopped now, as `replicamq check can-stop` would say.
     pub(super) async fn obstacle(&self, master: &StatusResponse) -> anyhow::Result<Option<String>> {
-        // That release has no health checks.
-        if master.version.starts_with("0.1.") {
-            return Ok(None);
-        }
+        let (access, request) = (
+            &self.access(&master.node)?.admin,
+            HealthRequest { local: false },
+        );
         Ok(
-            match health(&self.access(&master.node)?.admin, false).await {
+            match call_within(access, request, QUERY_TIMEOUT, Client::health).await {
                 Ok(health) if health.node != master.node => {
                     Some("the master has changed".to_owned())
                 }
@@ -192,8 +188,8 @@ impl Cluster {
     /// Waits until every node is a standby, or has the entries that the master had at the start of the wait.
     /// Other clients may keep sending meanwhile.
     pub(super) async fn caught_up(&self, limit: Duration) -> anyhow::Result<StatusResponse> {
-        let (began, mut goal) = (Instant::now(), None);
-        loop {
+        let mut goal = None;
+        poll(limit, POLL_INTERVAL, async || {
             let statuses = self.statuses(None).await?;
             let has_all = statuses.len() == self.routes().len();
             let master = master_among(&statuses);
@@ -207,49 +203,45 @@ impl Cluster {
                     are_standbys_ready(&statuses)
                 };
                 if is_ready {
-                    return Ok(master.clone());
+                    return Ok(Break(master.clone()));
                 }
             }
-            if began.elapsed() > limit {
-                let error = self.last_error.take().filter(|_| !has_all);
-                let error = error.map(|it| format!(" ({it})")).unwrap_or_default();
-                let Some(last) = master.or(statuses.first()) else {
-                    bail!("no node responds{error}");
-                };
-                let problem = match self.mode {
-                    Mode::Replicated => "not every node has caught up",
-                    _ => "not every broker is the master or its standby",
-                };
-                let lines = Report::from(last.clone()).lines().join("\n");
-                bail!("{problem} after {} s{error}:\n{lines}", limit.as_secs());
-            }
-            sleep(POLL_INTERVAL).await;
-        }
-    }
-
-    /// Retries until `limit`, because the cluster may be electing or still see the drill's consumer.
-    pub(super) async fn delete_queue(&self, name: &str, limit: Duration) -> anyhow::Result<()> {
-        let began = Instant::now();
-        loop {
-            let result = match self.master(None).await? {
-                Some(master) => delete(&self.access(&master.node)?.admin, name).await,
-                None => Err(anyhow::anyhow!("there is no master")),
+            let error = self.last_error.take().filter(|_| !has_all);
+            let error = error.map(|it| format!(" ({it})")).unwrap_or_default();
+            let Some(last) = master.or(statuses.first()) else {
+                return Ok(Continue(anyhow!("no node responds{error}")));
             };
-            if result.is_ok() || began.elapsed() > limit {
-                return result;
-            }
-            sleep(4 * POLL_INTERVAL).await;
-        }
+            let problem = match self.mode {
+                Mode::Replicated => "not every node has caught up",
+                _ => "not every broker is the master or its standby",
+            };
+            let (seconds, lines) = (
+                limit.as_secs(),
+                Report::from(last.clone()).lines().join("\n"),
+            );
+            Ok(Continue(anyhow!(
+                "{problem} after {seconds} s{error}:\n{lines}"
+            )))
+        })
+        .await
     }
-}
 
-async fn delete(access: &Access, name: &str) -> anyhow::Result<()> {
-    let request = DestinationRequest {
-        kind: "queue".to_owned(),
-        name: name.to_owned(),
-    };
-    call(access, request, Client::delete_destination).await?;
-    Ok(())
+    /// Waits until there is a master that deletes the queue. It refuses while it still sees the drill's consumer.
+    pub(super) async fn delete_queue(&self, name: &str, limit: Duration) -> anyhow::Result<()> {
+        poll(limit, 4 * POLL_INTERVAL, async || {
+            let Some(master) = self.master(None).await? else {
+                return Ok(Continue(anyhow!("there is no master")));
+            };
+            let request = DestinationRequest {
+                kind: "queue".to_owned(),
+                name: name.to_owned(),
+            };
+            let access = &self.access(&master.node)?.admin;
+            let deleted = call(access, request, Client::delete_destination).await;
+            Ok(deleted.map_or_else(|error| Continue(error.into()), |_| Break(())))
+        })
+        .await
+    }
 }
 
 async fn first_master(
@@ -257,27 +249,25 @@ async fn first_master(
     is_balanced: bool,
     limit: Duration,
 ) -> anyhow::Result<StatusResponse> {
-    let began = Instant::now();
-    loop {
+    poll(limit, POLL_INTERVAL, async || {
         let mut reason = "no node is master".to_owned();
         for node in candidates {
             match membership(&node.admin).await {
                 Ok(status) if !is_balanced && status.node != node.name => {
                     reason = format!("{} answers at the address of {}", status.node, node.name);
                 }
-                Ok(status) if has_role(&status, MemberRole::Master) => return Ok(status),
+                Ok(status) if has_role(&status, MemberRole::Master) => return Ok(Break(status)),
                 Ok(_) => {}
-                Err(error) if is_transient(&error) => reason = error.to_string(),
+                Err(error) if error.is_transient() => reason = error.to_string(),
                 Err(error) => return Err(error.into()),
             }
         }
-        ensure!(
-            began.elapsed() < limit,
-            "found no master after {} s: {reason}",
-            limit.as_secs()
-        );
-        sleep(POLL_INTERVAL).await;
-    }
+        let seconds = limit.as_secs();
+        Ok(Continue(anyhow!(
+            "found no master after {seconds} s: {reason}"
+        )))
+    })
+    .await
 }
 
 fn master_among(statuses: &[StatusResponse]) -> Option<&StatusResponse> {

@@ -14,7 +14,6 @@ pub(super) enum Mode {
 }
 
 impl Mode {
-    /// Release 0.1.0 reports no store.
     pub(super) fn of(status: &StatusResponse) -> Self {
         match ReportedStore::parse(&status.store) {
             ReportedStore::Shared => Self::SharedDirectory,
@@ -106,7 +105,7 @@ mod tests {
         };
         assert!(check("shared", Fault::Stop).is_err());
         assert!(check("shared", Fault::Kill).is_ok());
-        for store in ["", "replicated", "sql"] {
+        for store in ["replicated", "sql"] {
             assert!(check(store, Fault::Stop).is_ok(), "{store}");
         }
     }

@@ -3,17 +3,18 @@
 mod options;
 mod report;
 
+use std::ops::ControlFlow::{Break, Continue};
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail, ensure};
 use replicamq_proto::admin::v1::SiteStatus;
 use replicamq_proto::reported::{ReportedSiteRole, SiteState};
 use replicamq_transport::clock;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::load::{Gate, Load};
 use crate::site::{site_status, switchover};
-use crate::status::Access;
+use crate::status::{Access, poll};
 use crate::terminal;
 pub(super) use options::SwitchoverArgs;
 use report::{Row, Summary};
@@ -152,23 +153,21 @@ impl Drill<'_> {
 }
 
 async fn caught_up(access: &Access, limit: Duration) -> anyhow::Result<SiteStatus> {
-    let began = Instant::now();
-    loop {
+    poll(limit, POLL_INTERVAL, async || {
         let reason = match site_status(access).await {
             Ok(site) => match site.state() {
                 SiteState::Streaming if site.lag_ms.is_some_and(|lag| lag <= LAG_MS_MAX) => {
-                    return Ok(site);
+                    return Ok(Break(site));
                 }
                 SiteState::Blocked => bail!("replication is blocked: {}", site.problem),
                 _ => format!("the state is {}", site.state),
             },
             Err(error) => format!("{error:#}"),
         };
-        ensure!(
-            began.elapsed() < limit,
+        Ok(Continue(anyhow!(
             "the standby site has not caught up after {} ({reason}): see `replicamq site status`",
             humantime::format_duration(limit)
-        );
-        sleep(POLL_INTERVAL).await;
-    }
+        )))
+    })
+    .await
 }

@@ -3,14 +3,15 @@
 use anyhow::{Context, anyhow};
 use clap::Args;
 use replicamq_proto::admin::v1::{BrowseDurableRequest, PurgeDurableRequest};
+use replicamq_proto::steps::Steps;
 use serde_json::json;
 
 use super::browse::{LISTED_BODY_BYTES, SINGLE_BODY_BYTES, detail, table};
 use super::history::undo::Undo;
 use super::{Client, Common, counted, filled};
 use crate::confirm::Confirm;
-use crate::queue::id_selector;
-use crate::status::{Access, call};
+use crate::queue::{UNCERTAIN_COUNT, id_selector};
+use crate::status::{RetryingClient, call};
 use crate::terminal;
 
 #[derive(Debug, Args)]
@@ -128,7 +129,7 @@ pub(crate) async fn browse(args: BrowseArgs) -> anyhow::Result<()> {
 }
 
 pub(crate) async fn purge(args: PurgeArgs) -> anyhow::Result<()> {
-    let access = args.common.node.access()?;
+    let client = RetryingClient::new(args.common.node.access()?);
     if let Some(selector) = &args.selection.selector {
         filled(selector).map_err(|reason| anyhow!("invalid value for --selector: {reason}"))?;
     }
@@ -142,20 +143,20 @@ pub(crate) async fn purge(args: PurgeArgs) -> anyhow::Result<()> {
     let is_selection = !request.selector.is_empty();
     let mut sums = None;
     if args.dry_run || (is_selection && args.confirm.asks()) {
-        sums = Some(purge_steps(&access, request.clone(), None).await?);
+        sums = Some(purge_steps(&client, request.clone(), None).await?);
     }
     let subject = (Some(&*request.client_id), &*request.name);
-    let undo = Undo::plan(&access, subject, sums.map(|(count, _)| count)).await?;
+    let undo = Undo::plan(&client, subject, sums.map(|(count, _)| count)).await?;
     let mut recorded = None;
     if !args.dry_run {
         if sums.is_some() || !is_selection {
             let which = if is_selection { "the matching" } else { "all" };
             let what = format!("{which} pending messages of {}", request.name);
-            undo.confirm(args.confirm, &what, &access)?;
+            undo.confirm(args.confirm, &what, client.access())?;
         }
         (request.dry_run, request.operation) = (false, undo.operation);
-        sums = Some(purge_steps(&access, request, undo.after_failure()).await?);
-        recorded = undo.recorded(&access).await;
+        sums = Some(purge_steps(&client, request, undo.after_failure()).await?);
+        recorded = undo.recorded(&client).await;
     }
     let (count, in_flight) = sums.unwrap_or_default();
     let (verb, promise) = if args.dry_run {
@@ -182,28 +183,28 @@ pub(crate) async fn purge(args: PurgeArgs) -> anyhow::Result<()> {
 
 /// Returns the numbers of deleted and of skipped messages. `advice` is printed if it fails part of the way.
 async fn purge_steps(
-    access: &Access,
-    mut request: PurgeDurableRequest,
+    client: &RetryingClient,
+    request: PurgeDurableRequest,
     advice: Option<String>,
 ) -> anyhow::Result<(u64, u64)> {
-    let (mut count, mut in_flight) = (0, 0);
-    loop {
-        let step = call(access, request.clone(), Client::purge_durable).await;
-        if step.is_err() && count > 0 && !request.dry_run {
+    let (mut steps, unanswered) = (Steps::new(request), client.unanswered());
+    let step = |request| async move { client.call(&request, Client::purge_durable).await };
+    let outcome = steps.run(step, |_| true).await;
+    let (count, is_real) = (steps.total.count, !steps.request.dry_run);
+    if let Err(error) = outcome {
+        if count > 0 && is_real {
             terminal::remark(&format!(
                 "deleted at least {}: repeat the command for the rest",
                 counted(count, "message")
             ));
         }
-        if let Some(advice) = advice.as_ref().filter(|_| step.is_err()) {
-            terminal::remark(advice);
+        if let Some(advice) = advice {
+            terminal::remark(&advice);
         }
-        let step = step?;
-        count += step.count;
-        in_flight += step.in_flight;
-        if step.next.is_empty() {
-            return Ok((count, in_flight));
-        }
-        request.from = step.next;
+        return Err(error.into());
     }
+    if is_real && client.unanswered() > unanswered {
+        terminal::remark(UNCERTAIN_COUNT);
+    }
+    Ok((count, steps.total.in_flight))
 }

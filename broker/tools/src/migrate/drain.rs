@@ -23,7 +23,8 @@ use super::repeats::Repeats;
 use super::report::Counts;
 use super::target::{self, BATCH_BYTES, BATCH_MESSAGES};
 use super::tracking::{Received, Tracking};
-use crate::archive::{Exporter, Importer, RetryingClient};
+use crate::archive::{Exporter, Importer};
+use crate::status::RetryingClient;
 
 /// Above the Java client's default of 1,000: ActiveMQ replaces exactly that value with its policy's, and
 /// reorders a longer list of redeliveries than the prefetch if this consumer dies.

@@ -18,7 +18,8 @@ use super::inventory::{BRIDGE_SUBSCRIPTION, Inventory};
 use super::report::{Report, Row};
 use super::target;
 use super::tracking::Tracking;
-use crate::archive::{Exporter, RetryingClient};
+use crate::archive::Exporter;
+use crate::status::RetryingClient;
 
 /// How long the bridge may take to forward the messages that it has collected.
 const FORWARD_TIMEOUT_MS: u64 = 10_000;
@@ -64,7 +65,7 @@ async fn check_bridge(
     tracking: &Tracking,
     report: &mut Report,
 ) -> anyhow::Result<()> {
-    let (mut admin, request) = (admin.clone(), NetworkRequest {});
+    let request = NetworkRequest {};
     let network = admin.call(&request, async |client, it| client.network(it).await);
     let network = network.await?;
     for destination in network.copying_destinations {

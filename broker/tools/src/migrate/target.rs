@@ -8,8 +8,8 @@ use replicamq_protocols::openwire::{Destination, Message};
 use sha2::{Digest, Sha256};
 
 use super::inventory::Backlog;
-use crate::archive::{Importer, RetryingClient};
-use crate::status::AskError;
+use crate::archive::Importer;
+use crate::status::{AskError, RetryingClient};
 
 /// The target rewrites all unreleased keys with each batch, so they are short digests.
 const KEY_BYTES: usize = 16;

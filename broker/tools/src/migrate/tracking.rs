@@ -13,7 +13,8 @@ use replicamq_proto::store::v1 as store;
 use replicamq_protocols::openwire::{Destination, Message, MessageId};
 
 use super::target::{self, Fingerprint};
-use crate::archive::{Exporter, Importer, RetryingClient};
+use crate::archive::{Exporter, Importer};
+use crate::status::RetryingClient;
 
 /// The messages that the target's copy of a subscription has received.
 #[derive(Debug, Default)]

@@ -2,10 +2,11 @@
 
 use clap::Args;
 use replicamq_core::DestinationKind::Queue;
+use replicamq_proto::admin::v1::StatusRequest;
 
 use crate::inspect::Common;
 use crate::inspect::destination::Search;
-use crate::status::ask;
+use crate::status::query_status;
 use crate::terminal;
 
 /// List queues with their depth, size, consumers and state.
@@ -29,8 +30,8 @@ pub(super) struct ListArgs {
 pub(super) async fn list(ListArgs { search, common }: &ListArgs) -> anyhow::Result<()> {
     let access = common.node.access()?;
     let queues = if search.is_default() {
-        // The status also works without a master, and with release 0.1.0.
-        let mut status = ask(&access, false).await?;
+        // The status also works without a master.
+        let mut status = query_status(&access, StatusRequest::default()).await?;
         crate::site::require_active(&status)?;
         if !status.incomplete.is_empty() {
             terminal::remark(&format!("incomplete: {}", status.incomplete));

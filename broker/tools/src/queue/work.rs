@@ -3,22 +3,21 @@
 use std::time::Duration;
 
 use clap::Args;
-use replicamq_proto::admin::v1::{OperateRequest, QueueAction};
-use tokio::time::sleep;
+use replicamq_proto::admin::v1::{OperateRequest, OperateResponse, QueueAction};
+use replicamq_proto::steps::Steps;
 
 use crate::confirm::Confirm;
 use crate::inspect::filled;
 use crate::inspect::history::undo::Undo;
-use crate::status::{Access, AskError, operate};
+use crate::status::{AskError, Client, RetryingClient, call};
 use crate::terminal;
 use replicamq_transport::clock;
 
-/// A new master is there in a small part of this.
-const PATIENCE: Duration = Duration::from_secs(10);
-const TRY_EVERY: Duration = Duration::from_millis(200);
-
 /// How often a long one tells how far it is.
 const TELL_EVERY: Duration = Duration::from_secs(2);
+
+pub(crate) const UNCERTAIN_COUNT: &str =
+    "A step was repeated without an answer, so the count may be too low.";
 
 /// To which messages.
 #[derive(Debug, Args)]
@@ -158,9 +157,9 @@ impl Work {
     }
 
     /// Step by step to its end.
-    pub(super) async fn run(mut self, access: &Access) -> anyhow::Result<()> {
+    pub(super) async fn run(mut self, client: &RetryingClient) -> anyhow::Result<()> {
         let Some(confirm) = self.confirm else {
-            let tally = self.all_steps(access).await?;
+            let tally = self.all_steps(client).await?;
             return terminal::print(&self.lines(&tally));
         };
         let is_selection =
@@ -169,20 +168,20 @@ impl Work {
         if self.request.dry_run || (is_selection && confirm.asks()) {
             let mut trial = self.clone();
             trial.request.dry_run = true;
-            counted = Some(trial.all_steps(access).await?);
+            counted = Some(trial.all_steps(client).await?);
         }
         let selected = counted.as_ref().map(|it| it.done);
-        let undo = Undo::plan(access, (None, &self.request.queue), selected).await?;
+        let undo = Undo::plan(client, (None, &self.request.queue), selected).await?;
         if let Some(tally) = counted.filter(|_| self.request.dry_run) {
             let mut lines = self.lines(&tally);
             lines.extend(undo.prediction());
             return terminal::print(&lines);
         }
         if selected.is_some() || !is_selection {
-            undo.confirm(confirm, &self.scope(), access)?;
+            undo.confirm(confirm, &self.scope(), client.access())?;
         }
         self.request.operation = undo.operation;
-        let mut tally = self.all_steps(access).await.inspect_err(|error| {
+        let mut tally = self.all_steps(client).await.inspect_err(|error| {
             let is_refusal = matches!(error.downcast_ref(), Some(AskError::Refused { .. }));
             if let Some(advice) = undo
                 .after_failure()
@@ -191,7 +190,7 @@ impl Work {
                 terminal::remark(&advice);
             }
         })?;
-        let recorded = undo.recorded(access).await;
+        let recorded = undo.recorded(client).await;
         if let Some(found) = recorded.as_ref().filter(|it| it.messages > 0) {
             (tally.done, tally.is_uncertain) = (tally.done.max(found.messages), false);
         }
@@ -201,53 +200,40 @@ impl Work {
         undo.check(tally.done, recorded.as_ref())
     }
 
-    async fn all_steps(&self, access: &Access) -> anyhow::Result<Tally> {
-        let (mut request, mut tally) = (self.request.clone(), Tally::default());
+    async fn all_steps(&self, client: &RetryingClient) -> anyhow::Result<Tally> {
+        // A step without an answer may have been done. Repeating it would copy twice, or exceed the limit.
+        let is_repeatable =
+            self.request.action() != QueueAction::Copy && self.request.messages_max == u64::MAX;
+        let step = |request| async move {
+            if is_repeatable {
+                client.call(&request, Client::operate).await
+            } else {
+                call(client.access(), request, Client::operate).await
+            }
+        };
         let mut told = clock::now();
-        loop {
-            let answer = match Self::step(access, &request, &mut tally).await {
-                Ok(answer) => answer,
-                Err(error) if tally.done > 0 || tally.is_uncertain => {
-                    let text = format!("{} before the error", self.count(tally.done));
-                    return Err(anyhow::Error::new(error).context(text));
-                }
-                Err(error) => return Err(error.into()),
-            };
-            tally.done += answer.done;
-            tally.in_flight += answer.in_flight;
-            tally.homeless += answer.homeless;
-            if answer.is_done {
-                return Ok(tally);
-            }
-            (request.next, request.end) = (answer.next, answer.end);
-            if request.messages_max != u64::MAX {
-                request.messages_max = request.messages_max.saturating_sub(answer.done);
-            }
+        let show_progress = |total: &OperateResponse| {
             if terminal::watched() && told.elapsed() >= TELL_EVERY {
                 told = clock::now();
-                terminal::remark(&format!("{} so far", self.count(tally.done)));
+                terminal::remark(&format!("{} so far", self.count(total.done)));
             }
-        }
-    }
-
-    /// A step may meet a master that goes, and is tried with the next one. Not a copy, nor so many messages
-    /// and no more: it may have been done.
-    async fn step(
-        access: &Access,
-        request: &OperateRequest,
-        tally: &mut Tally,
-    ) -> Result<replicamq_proto::admin::v1::OperateResponse, AskError> {
-        let since = clock::now();
-        loop {
-            let answer = operate(access, request.clone()).await;
-            let may_change = matches!(answer, Err(AskError::Failed { .. }));
-            let is_counted =
-                request.action() == QueueAction::Copy || request.messages_max != u64::MAX;
-            if !may_change || is_counted || since.elapsed() >= PATIENCE {
-                return answer;
+            true
+        };
+        let (mut steps, unanswered) = (Steps::new(self.request.clone()), client.unanswered());
+        let outcome = steps.run(step, show_progress).await;
+        let tally = Tally {
+            done: steps.total.done,
+            in_flight: steps.total.in_flight,
+            homeless: steps.total.homeless,
+            is_uncertain: !self.request.dry_run && client.unanswered() > unanswered,
+        };
+        match outcome {
+            Ok(()) => Ok(tally),
+            Err(error) if tally.done > 0 || tally.is_uncertain => {
+                let text = format!("{} before the error", self.count(tally.done));
+                Err(anyhow::Error::new(error).context(text))
             }
-            tally.is_uncertain = !request.dry_run;
-            sleep(TRY_EVERY).await;
+            Err(error) => Err(error.into()),
         }
     }
 
@@ -292,9 +278,7 @@ impl Work {
             ));
         }
         if tally.is_uncertain {
-            lines.push(
-                "A step was repeated without an answer, so the count may be too low.".to_owned(),
-            );
+            lines.push(UNCERTAIN_COUNT.to_owned());
         }
         if self.request.dry_run {
             lines.push("Nothing was changed: --dry-run.".to_owned());
@@ -315,7 +299,11 @@ struct Tally {
 
 #[cfg(test)]
 mod tests {
+    use tokio::io::AsyncReadExt;
+    use tokio::net::TcpListener;
+
     use super::*;
+    use crate::status::Access;
 
     fn all() -> Chosen {
         Chosen {
@@ -349,6 +337,45 @@ mod tests {
         let lines = moving(&dry).lines(&Tally::default());
         assert_eq!(lines[0], "Would move 0 messages from a to b.");
         assert_eq!(Work::pause("a".to_owned()).lines(&tally), ["Paused a."]);
+    }
+
+    /// Whether `work` sends its step again to a node that closes each connection without an answer.
+    async fn is_repeated(work: Work) -> bool {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let client = RetryingClient::new(Access {
+            address: listener.local_addr().unwrap().to_string().parse().unwrap(),
+            token: None,
+            tls: None,
+            authorization: None,
+        });
+        let two_requests = async {
+            for _ in 0..2 {
+                let (mut stream, mut read) = (listener.accept().await.unwrap().0, Vec::new());
+                while !read.windows(6).any(|it| it == b"orders") {
+                    assert!(stream.read_buf(&mut read).await.unwrap() > 0);
+                }
+            }
+        };
+        tokio::select! {
+            outcome = work.all_steps(&client) => {
+                let error = outcome.unwrap_err();
+                assert!(matches!(error.downcast_ref(), Some(AskError::Failed { .. })), "{error}");
+                false
+            }
+            () = two_requests => true,
+        }
+    }
+
+    #[tokio::test]
+    async fn an_unanswered_step_is_repeated_unless_it_copies_or_has_a_limit() {
+        let (from, to) = (|| "orders".to_owned(), || "other".to_owned());
+        let limited = Chosen {
+            max: Some(5),
+            ..all()
+        };
+        assert!(is_repeated(Work::moving(from(), to(), &all())).await);
+        assert!(!is_repeated(Work::moving(from(), to(), &limited)).await);
+        assert!(!is_repeated(Work::copying(from(), to(), &all())).await);
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! `replicamq site status`, and the site's line in `replicamq status`.
 
+use std::ops::ControlFlow::{Break, Continue};
 use std::time::Duration;
 
 use anyhow::anyhow;
@@ -8,11 +9,10 @@ use replicamq_config::Interval;
 use replicamq_proto::admin::v1::{SitePromotion, SiteStatus};
 use replicamq_proto::reported::{ReportedSiteRole, SiteState};
 use replicamq_transport::clock;
-use tokio::time::{Instant, sleep};
 
-use super::{POLL_INTERVAL, is_temporary, query, site_status};
+use super::{POLL_INTERVAL, query, site_status};
 use crate::inspect::{Common, duration, fields, time};
-use crate::status::{Access, Problem};
+use crate::status::{Access, AskError, Problem, poll};
 use crate::terminal::{bytes, table};
 
 /// A standby site with less lag counts as caught up.
@@ -58,19 +58,19 @@ impl StatusArgs {
 }
 
 async fn wait_until_caught_up(access: &Access, limit: Duration) -> anyhow::Result<()> {
-    let (began, mut target) = (Instant::now(), None);
-    loop {
+    let mut target = None;
+    poll(limit, POLL_INTERVAL, async || {
         let obstacle = match site_status(access).await {
-            Ok(site) if is_caught_up(&site, &mut target) => return Ok(()),
+            Ok(site) if is_caught_up(&site, &mut target) => return Ok(Break(())),
             Ok(site) => anyhow!(summary(&site)),
-            Err(error) if error.downcast_ref().is_some_and(is_temporary) => error,
+            Err(error) if error.downcast_ref().is_some_and(AskError::is_transient) => error,
             Err(error) => return Err(error),
         };
-        if began.elapsed() >= limit {
-            return Err(obstacle.context("the standby site has not caught up"));
-        }
-        sleep(POLL_INTERVAL).await;
-    }
+        Ok(Continue(
+            obstacle.context("the standby site has not caught up"),
+        ))
+    })
+    .await
 }
 
 /// `target` keeps the first position that the primary reported.

@@ -10,9 +10,7 @@ use replicamq_proto::admin::v1::{ChangeSiteRequest, SiteAction, SiteStatus};
 use replicamq_proto::reported::{ReportedSiteRole, SiteState};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{
-    POLL_INTERVAL, change, failure, is_temporary, known_status, send, site_status, wait_until_open,
-};
+use super::{POLL_INTERVAL, change, failure, known_status, send, site_status, wait_until_open};
 use crate::inspect::Common;
 use crate::status::call_within;
 use crate::status::{Access, AskError};
@@ -171,7 +169,9 @@ async fn outcome(access: &Access, to: &str) -> anyhow::Result<SiteStatus> {
     loop {
         sleep(POLL_INTERVAL).await;
         let site = match site_status(access).await {
-            Err(error) if error.downcast_ref().is_some_and(is_temporary) => SiteStatus::default(),
+            Err(error) if error.downcast_ref().is_some_and(AskError::is_transient) => {
+                SiteStatus::default()
+            }
             site => site?,
         };
         match primary(&site) {

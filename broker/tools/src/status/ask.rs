@@ -1,17 +1,12 @@
-//! The question, over gRPC.
-
-pub(super) mod call;
+//! Makes one admin call over gRPC, and explains its failure.
 
 use std::path::Path;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use replicamq_proto::admin::v1::StatusRequest;
 use replicamq_proto::admin::v1::admin_client::AdminClient;
-use replicamq_proto::admin::v1::{
-    HandOverRequest, HandOverResponse, HealthRequest, HealthResponse, OperateRequest,
-    OperateResponse, StatusRequest, StatusResponse, TransactionsRequest, TransactionsResponse,
-    TransferRequest, TransferResponse,
-};
+use replicamq_proto::is_not_http2;
 use replicamq_transport::tls::{self, Trust};
 use thiserror::Error;
 use tonic::metadata::AsciiMetadataValue;
@@ -22,9 +17,16 @@ use crate::terminal::escape;
 use replicamq_config::{self as config, Address, Secret};
 
 /// For the connection, and for the answer; a replica asks the master meanwhile.
-const TIMEOUT: Duration = Duration::from_secs(5);
+pub const QUERY_TIMEOUT: Duration = Duration::from_secs(5);
 /// An answer names every destination.
 const ANSWER_BYTES_MAX: usize = 64 << 20;
+
+/// Asks a node for its own view of the members and the master.
+pub(super) const MEMBERSHIP: StatusRequest = StatusRequest {
+    local: true,
+    with_durables: false,
+    without_destinations: true,
+};
 
 /// Where a node answers, and what it wants to be shown.
 #[derive(Debug, Clone)]
@@ -70,8 +72,8 @@ impl Access {
     }
 }
 
-/// A connection to a node, and the request to send on it.
-type Call<T> = (AdminClient<Channel>, Request<T>);
+/// Its methods are the calls that [`call`] makes.
+pub type Client = AdminClient<Channel>;
 
 /// Why there is no answer.
 #[derive(Debug, Error)]
@@ -107,131 +109,45 @@ pub enum AskError {
     Failed { address: String, reason: String },
 }
 
-/// Asks a node. `local`: it answers from its own knowledge alone.
-pub async fn ask(access: &Access, local: bool) -> Result<StatusResponse, AskError> {
-    let request = StatusRequest {
-        local,
-        ..StatusRequest::default()
-    };
-    let (mut client, request) = connect(access, request).await?;
-    answer(access, client.status(request).await)
-}
-
-/// Asks a node for its own view of the members and the master.
-pub(crate) async fn membership(access: &Access) -> Result<StatusResponse, AskError> {
-    let request = StatusRequest {
-        local: true,
-        without_destinations: true,
-        ..StatusRequest::default()
-    };
-    let (mut client, request) = connect(access, request).await?;
-    answer(access, client.status(request).await)
-}
-
-/// Asks a node for its health. With `local`, it does not find out whether it can be stopped.
-pub async fn health(access: &Access, local: bool) -> Result<HealthResponse, AskError> {
-    let (mut client, request) = connect(access, HealthRequest { local }).await?;
-    match client.health(request).await {
-        Err(status) if status.code() == Code::Unimplemented && ask(access, true).await.is_ok() => {
-            let reason =
-                "this node's release has no health checks: upgrade it, or use `replicamq status`";
-            Err(AskError::Refused {
-                reason: reason.to_owned(),
-            })
-        }
-        answered => answer(access, answered),
+impl AskError {
+    /// Whether the call could succeed later, after a restart or a failover.
+    pub fn is_transient(&self) -> bool {
+        matches!(self, Self::Unreachable { .. } | Self::Failed { .. })
     }
 }
 
-/// Asks for the durable subscriptions, and why they are not known.
-pub async fn durables(access: &Access) -> Result<StatusResponse, AskError> {
-    let request = StatusRequest {
-        local: false,
-        with_durables: true,
-        without_destinations: true,
-    };
-    let (mut client, request) = connect(access, request).await?;
-    answer(access, client.status(request).await)
-}
-
-/// Asks a node to have the mastership handed over; answered when that has begun.
-pub async fn transfer(
+/// Calls `method` on a node. A change may wait for its commit, so the timeout exceeds that of a forwarded call.
+pub async fn call<Q, A>(
     access: &Access,
-    request: TransferRequest,
-) -> Result<TransferResponse, AskError> {
-    let (mut client, request) = connect(access, request).await?;
-    answer(access, client.transfer(request).await)
+    request: Q,
+    method: impl AsyncFnOnce(&mut Client, Request<Q>) -> Result<Response<A>, Status>,
+) -> Result<A, AskError> {
+    call_within(access, request, QUERY_TIMEOUT * 3, method).await
 }
 
-/// Waits for the master's drain. `None` if the node or its master runs a release without this call.
-pub async fn hand_over(
+pub async fn call_within<Q, A>(
     access: &Access,
-    request: HandOverRequest,
-) -> Result<Option<HandOverResponse>, AskError> {
-    let timeout = TIMEOUT * 2 + Duration::from_millis(request.drain_ms());
-    let (mut client, request) = connect_within(access, request, timeout).await?;
-    match client.hand_over(request).await {
-        Err(status) if status.code() == Code::Unimplemented => Ok(None),
-        Err(status) if status.code() == Code::InvalidArgument => Err(AskError::Refused {
-            reason: status.message().to_owned(),
-        }),
-        response => answer(access, response).map(Some),
-    }
-}
-
-/// Asks for one step of what an operator does with a queue.
-pub async fn operate(
-    access: &Access,
-    request: OperateRequest,
-) -> Result<OperateResponse, AskError> {
-    let (mut client, request) = connect(access, request).await?;
-    answer(access, client.operate(request).await)
-}
-
-/// Asks for the prepared transactions, after one was decided about if the request says so.
-pub async fn transactions(
-    access: &Access,
-    request: TransactionsRequest,
-) -> Result<TransactionsResponse, AskError> {
-    let (mut client, request) = connect(access, request).await?;
-    answer(access, client.transactions(request).await)
-}
-
-/// The node asks every other node twice, and may wait for each.
-pub(crate) async fn reload(
-    access: &Access,
-    request: replicamq_proto::admin::v1::ReloadRequest,
-) -> Result<replicamq_proto::admin::v1::ReloadResponse, AskError> {
-    let (mut client, request) = connect_within(access, request, TIMEOUT * 6).await?;
-    match client.reload(request).await {
-        Err(status) if status.code() == Code::Unimplemented => Err(AskError::Refused {
-            reason: "this node's version cannot reload: restart it".to_owned(),
-        }),
-        response => answer(access, response),
-    }
-}
-
-async fn connect<T>(access: &Access, request: T) -> Result<Call<T>, AskError> {
-    connect_within(access, request, TIMEOUT).await
-}
-
-async fn connect_within<T>(
-    access: &Access,
-    request: T,
+    request: Q,
     timeout: Duration,
-) -> Result<Call<T>, AskError> {
-    let (client, empty) = connect_and_log_in(access, timeout).await?;
-    Ok((client, empty.map(|()| request)))
+    method: impl AsyncFnOnce(&mut Client, Request<Q>) -> Result<Response<A>, Status>,
+) -> Result<A, AskError> {
+    let (mut client, signed) = connect_and_log_in(access, timeout).await?;
+    match method(&mut client, signed.map(|()| request)).await {
+        Ok(response) => Ok(response.into_inner()),
+        Err(status) => Err(explain(access, status).await),
+    }
 }
 
 /// The request has the credentials, and no message.
 fn connect_and_log_in(
     access: &Access,
     timeout: Duration,
-) -> BoxFuture<'_, Result<Call<()>, AskError>> {
+) -> BoxFuture<'_, Result<(Client, Request<()>), AskError>> {
     Box::pin(async move {
         let address = access.address.authority();
-        let endpoint = endpoint(access)?.connect_timeout(TIMEOUT).timeout(timeout);
+        let endpoint = endpoint(access)?
+            .connect_timeout(QUERY_TIMEOUT)
+            .timeout(timeout);
         let channel = endpoint
             .connect()
             .await
@@ -286,50 +202,44 @@ fn unreachable(access: &Access, error: &tonic::transport::Error) -> AskError {
     }
 }
 
-fn answer<T>(access: &Access, answer: Result<Response<T>, Status>) -> Result<T, AskError> {
-    answer.map(Response::into_inner).map_err(|status| {
-        let address = access.address.authority();
+fn explain(access: &Access, status: Status) -> BoxFuture<'_, AskError> {
+    Box::pin(async move {
+        let (address, reason) = (access.address.authority(), status.message().to_owned());
         match status.code() {
-            Code::Unauthenticated if !status.message().contains("security_token") => {
-                AskError::Login {
-                    address,
-                    reason: status.message().to_owned(),
-                }
+            Code::Unauthenticated if !reason.contains("security_token") => {
+                AskError::Login { address, reason }
             }
             Code::Unauthenticated if access.token.is_none() => AskError::TokenWanted { address },
             Code::Unauthenticated => AskError::TokenRefused { address },
-            Code::PermissionDenied | Code::ResourceExhausted | Code::FailedPrecondition => {
-                AskError::Refused {
-                    reason: status.message().to_owned(),
-                }
-            }
+            Code::InvalidArgument
+            | Code::NotFound
+            | Code::Aborted
+            | Code::PermissionDenied
+            | Code::ResourceExhausted
+            | Code::FailedPrecondition => AskError::Refused { reason },
+            Code::Unimplemented if is_admin_port(access).await => AskError::Refused {
+                reason: "this node or its master runs a release without this command: upgrade it"
+                    .to_owned(),
+            },
             Code::Unimplemented => AskError::OtherPort {
                 address,
                 reason: "it does not implement the status call".to_owned(),
             },
-            _ if speaks_otherwise(&status) => AskError::OtherPort {
+            _ if is_not_http2(&status) => AskError::OtherPort {
                 address,
                 reason: "it does not speak gRPC".to_owned(),
             },
-            _ => AskError::Failed {
-                address,
-                reason: status.message().to_owned(),
-            },
+            _ => AskError::Failed { address, reason },
         }
     })
 }
 
-/// What came back was no HTTP/2, as far as tonic tells: it gives the failures of its
-/// transport no type of their own.
-fn speaks_otherwise(status: &Status) -> bool {
-    let mut error: Option<&dyn std::error::Error> = Some(status);
-    while let Some(inner) = error {
-        if inner.to_string().contains("frame with invalid size") {
-            return true;
-        }
-        error = inner.source();
-    }
-    false
+/// The replication port also speaks gRPC, but has no status call.
+async fn is_admin_port(access: &Access) -> bool {
+    let Ok((mut client, signed)) = connect_and_log_in(access, QUERY_TIMEOUT).await else {
+        return false;
+    };
+    client.status(signed.map(|()| MEMBERSHIP)).await.is_ok()
 }
 
 /// tonic wraps what happened in several layers of "transport error".
@@ -366,7 +276,7 @@ mod tests {
                 .unwrap();
             stream
         };
-        let (asked, _open) = tokio::join!(ask(&access, false), server);
+        let (asked, _open) = tokio::join!(call(&access, MEMBERSHIP, Client::status), server);
         let error = asked.unwrap_err();
         assert!(matches!(error, AskError::OtherPort { .. }), "{error:?}");
         assert!(

@@ -61,7 +61,7 @@ pub struct Report {
     /// The directly connected brokers of a network of brokers.
     #[serde(default)]
     pub network_peers: Vec<NetworkPeer>,
-    /// `replicated`, `memory`, `shared`, `sql` or `sql_journal`; empty from an older release.
+    /// `replicated`, `memory`, `shared`, `sql` or `sql_journal`.
     #[serde(default)]
     pub store: String,
     /// The shared directory, or the database's URL without credentials.
@@ -311,6 +311,7 @@ mod tests {
             replicas: 3,
             epoch: 7,
             master: "b-2".to_owned(),
+            writable_format: 8,
             members,
             ..StatusResponse::default()
         })

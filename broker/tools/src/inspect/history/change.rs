@@ -1,21 +1,14 @@
 //! Replays or erases entries: counts them, asks, makes the change, and checks that the counts add up.
 
-use std::time::Duration;
-
 use anyhow::{Context, ensure};
 use clap::Args;
 use replicamq_proto::admin::v1::{ChangeHistoryRequest, ChangeHistoryResponse, HistoryFilter};
-use replicamq_transport::clock;
 
 use super::Selection;
 use crate::confirm::Confirm;
 use crate::inspect::{Client, Common, counted, fields, time};
-use crate::status::{Access, AskError, call};
+use crate::status::{AskError, RetryingClient};
 use crate::terminal;
-
-/// How long a step is repeated while no master answers.
-const FAILOVER_TIME: Duration = Duration::from_mins(1);
-const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Args)]
 pub(super) struct Change {
@@ -33,7 +26,7 @@ pub(super) struct Change {
 }
 
 struct Run {
-    access: Access,
+    client: RetryingClient,
     request: ChangeHistoryRequest,
     is_replay: bool,
 }
@@ -48,7 +41,7 @@ impl Change {
             ..self.selection.into()
         };
         let mut run = Run {
-            access: self.common.node.access()?,
+            client: RetryingClient::new(self.common.node.access()?),
             request: ChangeHistoryRequest {
                 filter: Some(filter.clone()),
                 dry_run: true,
@@ -69,7 +62,7 @@ impl Change {
         }
         let verb = if is_replay { "Replay" } else { "Erase" };
         let question = format!("{verb} {}", counted(planned.count, "message"));
-        self.confirm.action(&question, &run.access)?;
+        self.confirm.action(&question, run.client.access())?;
         run.request.dry_run = false;
         let done = run.all_steps().await?;
         self.common.print(&done, |it| run.lines(it))?;
@@ -126,12 +119,6 @@ impl Run {
                 }
             };
             if let Some(next) = step.next.as_ref().filter(|_| request.run == 0) {
-                let operation =
-                    |it: &ChangeHistoryRequest| it.filter.as_ref().map(|it| it.operation);
-                ensure!(
-                    operation(next) == operation(&request),
-                    "--operation needs release 0.5.0 on the master and on this node"
-                );
                 self.request.filter.clone_from(&next.filter);
             }
             sums.add_step(step);
@@ -143,20 +130,10 @@ impl Run {
         &self,
         request: &ChangeHistoryRequest,
     ) -> Result<ChangeHistoryResponse, AskError> {
-        let deadline = clock::now() + FAILOVER_TIME;
-        loop {
-            let answer = if self.is_replay {
-                call(&self.access, request.clone(), Client::replay_history).await
-            } else {
-                call(&self.access, request.clone(), Client::erase_history).await
-            };
-            let is_final =
-                |it: &AskError| matches!(it, AskError::Refused { .. } | AskError::Login { .. });
-            let may_pass = request.run != 0 && answer.as_ref().is_err_and(|it| !is_final(it));
-            if !may_pass || clock::now() >= deadline {
-                return answer;
-            }
-            tokio::time::sleep(RETRY_INTERVAL).await;
+        if self.is_replay {
+            self.client.call(request, Client::replay_history).await
+        } else {
+            self.client.call(request, Client::erase_history).await
         }
     }
 

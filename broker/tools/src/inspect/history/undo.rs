@@ -4,17 +4,16 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use replicamq_proto::admin::v1::{RestorableRequest, RestorableResponse};
+use replicamq_proto::steps::new_operation_number;
 use replicamq_transport::clock;
 
 use crate::confirm::Confirm;
 use crate::inspect::{Client, counted, duration};
-use crate::status::{Access, AskError, call};
+use crate::status::{Access, AskError, RetryingClient};
 use crate::terminal;
 
 /// How long the command waits for the messages of a deleted queue to reach history.
 const RECORDING_TIME: Duration = Duration::from_mins(1);
-/// How long the prediction waits for a master.
-const MASTER_WAIT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]
@@ -22,14 +21,14 @@ pub(crate) struct Undo {
     /// The number for every step of the deletion.
     pub(crate) operation: u64,
     subject: RestorableRequest,
-    /// `None` if the node could not predict it, as with release 0.4.0.
+    /// `None` if the node refused to predict it.
     plan: Option<RestorableResponse>,
 }
 
 impl Undo {
     /// For the queue `name`, or with a client id for the durable subscription. `messages` is the size of a selection.
     pub(crate) async fn plan(
-        access: &Access,
+        client: &RetryingClient,
         (client_id, name): (Option<&str>, &str),
         messages: Option<u64>,
     ) -> Result<Self, AskError> {
@@ -40,21 +39,13 @@ impl Undo {
             messages,
             operation: 0,
         };
-        let deadline = clock::now() + MASTER_WAIT;
-        let plan = loop {
-            match call(access, subject.clone(), Client::restorable).await {
-                Err(AskError::Failed { .. }) if clock::now() < deadline => {
-                    tokio::time::sleep(POLL_INTERVAL).await;
-                }
-                // The deletion could succeed a moment later, without its warning and its undo command.
-                Err(error @ (AskError::Failed { .. } | AskError::Unreachable { .. })) => {
-                    return Err(error);
-                }
-                answer => break answer.ok(),
-            }
+        let plan = match client.call(&subject, Client::restorable).await {
+            // The deletion could succeed a moment later, without its warning and its undo command.
+            Err(error) if error.is_transient() => return Err(error),
+            answer => answer.ok(),
         };
         Ok(Self {
-            operation: rand::random_range(1..1 << 53),
+            operation: new_operation_number(),
             plan,
             subject,
         })
@@ -104,16 +95,14 @@ impl Undo {
     }
 
     /// What history has of the deletion; `None` if that is unknown.
-    pub(crate) async fn recorded(&self, access: &Access) -> Option<RestorableResponse> {
+    pub(crate) async fn recorded(&self, client: &RetryingClient) -> Option<RestorableResponse> {
         let request = RestorableRequest {
             operation: self.operation,
             ..Default::default()
         };
         let deadline = clock::now() + RECORDING_TIME;
         while self.is_recorded() {
-            let found = call(access, request.clone(), Client::restorable)
-                .await
-                .ok()?;
+            let found = client.call(&request, Client::restorable).await.ok()?;
             if !found.is_incomplete || clock::now() >= deadline {
                 return Some(found);
             }

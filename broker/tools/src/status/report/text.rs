@@ -79,12 +79,11 @@ impl Report {
 
     fn without_destinations(&self) -> &'static str {
         let is_from_master = self.master == self.node || self.writable_format > 0;
-        let is_old_release = self.started_ms == 0;
         if self.site.as_ref().is_some_and(SiteStatus::is_passive) {
             "destinations are known only at the site that serves clients"
         } else if self.master.is_empty() {
             "destinations are not known without a master"
-        } else if is_from_master || is_old_release && self.incomplete.is_empty() {
+        } else if is_from_master {
             "no destinations"
         } else {
             "destinations are not known without an answer from the master"

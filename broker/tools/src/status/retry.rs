@@ -8,14 +8,13 @@ use replicamq_config::AdminUrl;
 use replicamq_transport::clock;
 use tonic::{Request, Response, Status};
 
-use crate::inspect::Client;
-use crate::status::{Access, AskError, call, membership};
+use super::{Access, AskError, Client, call, membership};
 use crate::terminal;
 
 /// How long one call is repeated.
 const PATIENCE: Duration = Duration::from_mins(1);
 /// The same for the first call, whose failure more likely means a wrong address.
-const FIRST_PATIENCE: Duration = Duration::from_secs(5);
+const FIRST_PATIENCE: Duration = Duration::from_secs(10);
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Clones share their knowledge of the cluster.
@@ -24,16 +23,30 @@ pub(crate) struct RetryingClient {
     access: Access,
     /// Set by the first answer. Until then, an unreachable address is more likely a mistake than a restart.
     cluster: Arc<OnceLock<Cluster>>,
+    unanswered: Arc<AtomicUsize>,
 }
 
 impl RetryingClient {
     pub(crate) fn new(access: Access) -> Self {
-        let cluster = Arc::default();
-        Self { access, cluster }
+        Self {
+            access,
+            cluster: Arc::default(),
+            unanswered: Arc::default(),
+        }
+    }
+
+    /// The node that gets the next call. A call that must not be repeated can be made to it directly.
+    pub(crate) fn access(&self) -> &Access {
+        self.cluster.get().map_or(&self.access, Cluster::access)
+    }
+
+    /// How many attempts have been repeated although they may have taken effect.
+    pub(crate) fn unanswered(&self) -> usize {
+        self.unanswered.load(Ordering::Relaxed)
     }
 
     pub(crate) async fn call<Q: Clone, A>(
-        &mut self,
+        &self,
         request: &Q,
         method: impl AsyncFn(&mut Client, Request<Q>) -> Result<Response<A>, Status>,
     ) -> Result<A, AskError> {
@@ -41,7 +54,7 @@ impl RetryingClient {
         let patience = cluster.map_or(FIRST_PATIENCE, |_| PATIENCE);
         let mut is_reported = false;
         loop {
-            let access = cluster.map_or(&self.access, Cluster::access);
+            let access = self.access();
             let error = match call(access, request.clone(), &method).await {
                 Ok(answer) if cluster.is_none() => {
                     let found = Box::pin(Cluster::discover(access)).await;
@@ -54,6 +67,9 @@ impl RetryingClient {
             };
             if started.elapsed() >= patience {
                 return Err(error);
+            }
+            if matches!(error, AskError::Failed { .. }) {
+                self.unanswered.fetch_add(1, Ordering::Relaxed);
             }
             tokio::time::sleep(PAUSE).await;
             if let Some(cluster) = cluster {
