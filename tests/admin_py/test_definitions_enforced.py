@@ -96,7 +96,7 @@ def test_the_nodes_own_files_are_ignored_from_the_start_with_a_warning(start_bro
     assert admitted(node, "stored", "local") == operators(node, "stored", "local") == ["stored"]
     assert not is_member(node, "other", "stored", PASSWORD)
     assert node.get("/api/v1/queues/local").status == 404
-    warning = "are ignored: user, permission, policy"
+    warning = "are ignored: policy, permission, user"
     assert warning in node.log() and warning in node.command("reload").stdout
     node.configuration.write_text(clean)
     assert node.command("reload").stdout == "alone: no changes to apply\n"

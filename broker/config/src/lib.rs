@@ -85,7 +85,7 @@ pub use gateways::PushTarget;
 pub use issuer::{ConsoleClient, Issuer, KeyLocation};
 pub use jasypt::Jasypt;
 pub use jetty_password::JettyPassword;
-pub use keys::{KEYS, Keys};
+pub use keys::{Digest, KEYS, Keys, SETTINGS, Setting, UnderDefinitions};
 pub use keystore::{KeyStores, StoreAccess};
 pub use links::{ReplicationTls, TlsMode, ZkSecurity};
 pub use moment::parse_moment;
@@ -418,7 +418,7 @@ impl ClientPort {
         format!("{scheme}://{}", self.listen.advertised.authority())
     }
 
-    /// The connector's name in the console and in MBeans.
+    /// The connector's name in the console and in Jolokia's beans.
     pub fn name(&self) -> &'static str {
         match (self.language, self.transport) {
             (Language::Xmpp, Transport::Tls) => "xmpps",

@@ -5,41 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use crate::Config;
-use crate::keys::{KEYS, Keys};
-
-/// Besides these, a reload applies the keys that start with `ldap_`.
-const RELOADABLE: &[&str] = &[
-    "admin_groups",
-    "admin_groups_properties",
-    "admin_login",
-    "admin_realm",
-    "admin_token_login",
-    "admin_users_properties",
-    "anonymous_access",
-    "anonymous_fallback",
-    "anonymous_group",
-    "anonymous_user",
-    "certificate_fallback",
-    "certificate_groups",
-    "certificate_login",
-    "certificate_users",
-    "client_login",
-    "groups_properties",
-    "issuer",
-    "jasypt_algorithm",
-    "jasypt_password_file",
-    "log",
-    "login_failures_max",
-    "monitor_groups",
-    "operator_groups",
-    "permission",
-    "policy",
-    "quota",
-    "strict_properties",
-    "user",
-    "users_file",
-    "users_properties",
-];
+use crate::keys::{Change, Keys, SETTINGS, Setting};
 
 /// The value of each key that has one, and the `policy`, `permission` and `network` tables. Secrets are redacted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -72,8 +38,7 @@ impl Settings {
 }
 
 fn names() -> impl Iterator<Item = &'static str> {
-    let keys = KEYS.iter().map(|(name, _)| *name);
-    keys.chain(["policy", "permission", "quota", "user", "issuer", "network"])
+    SETTINGS.iter().map(|setting| setting.name)
 }
 
 /// Leaves unset fields out, so that a release with more of them gives the same text.
@@ -89,7 +54,7 @@ fn tables(tables: &[impl serde::Serialize]) -> Value {
 }
 
 fn is_reloadable(key: &str) -> bool {
-    key.starts_with("ldap_") || RELOADABLE.contains(&key)
+    Setting::named(key).is_some_and(|setting| setting.change == Change::Reload)
 }
 
 /// The outcome of applying a new configuration to a running node.
@@ -202,12 +167,5 @@ mod tests {
         let second = first.config.reloaded(config(text)).unwrap();
         assert!(second.applied.is_empty());
         assert_eq!(second.needs_restart, ["connections_max"]);
-    }
-
-    #[test]
-    fn every_reloadable_key_exists() {
-        for &key in RELOADABLE {
-            assert!(names().any(|name| name == key), "{key}");
-        }
     }
 }

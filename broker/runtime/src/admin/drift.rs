@@ -3,42 +3,12 @@
 use std::collections::BTreeMap;
 
 use replicamq_cluster::{AccessDigest, MemberInfo};
+use replicamq_config::{Digest, SETTINGS};
 use replicamq_proto::admin::v1 as wire;
 use replicamq_quorum::NodeId;
 
 use super::definitions::{Effective, is_replaced};
 use crate::auth::{UsersSummary, digest as hash};
-
-const RULES: [&str; 5] = [
-    "permission",
-    "populate_jmsx_user_id",
-    "admin_groups",
-    "operator_groups",
-    "monitor_groups",
-];
-
-/// The settings that decide who can log in. Paths and server addresses may differ between nodes.
-const LOGINS: [&str; 8] = [
-    "anonymous_access",
-    "ldap_user_base",
-    "ldap_user_filter",
-    "ldap_user_group_attribute",
-    "ldap_group_base",
-    "ldap_group_filter",
-    "ldap_nested_group_filter",
-    "ldap_group_attribute",
-];
-
-/// These count only if they are set, so that the digest equals that of a release without them.
-const OPTIONAL_LOGINS: [&str; 7] = [
-    "anonymous_user",
-    "anonymous_group",
-    "anonymous_fallback",
-    "certificate_fallback",
-    "ldap_user_subtree",
-    "ldap_group_subtree",
-    "ldap_dn_groups",
-];
 
 pub(super) fn digest(effective: &Effective, users: UsersSummary) -> AccessDigest {
     let Effective { config, basis, .. } = effective;
@@ -50,15 +20,25 @@ pub(super) fn digest(effective: &Effective, users: UsersSummary) -> AccessDigest
             ""
         }
     };
-    let of = |keys: &[&str], more: &[u8]| {
-        let values = keys.iter().map(|key| setting(key).as_bytes());
+    let (mut logins, mut rules, mut policies) = (Vec::new(), Vec::new(), Vec::new());
+    for key in SETTINGS {
+        let value = setting(key.name);
+        match key.digest {
+            Digest::NoDigest => {}
+            Digest::UsersIfSet(_) if value.is_empty() => {}
+            Digest::Users(position) | Digest::UsersIfSet(position) => {
+                logins.push((position, value));
+            }
+            Digest::Rules(position) => rules.push((position, value)),
+            Digest::Policies(position) => policies.push((position, value)),
+        }
+    }
+    let of = |mut values: Vec<(u8, &str)>, more: &[u8]| {
+        values.sort_unstable();
+        let values = values.iter().map(|(_, value)| value.as_bytes());
         let hash = hash(&values.chain([more]).collect::<Vec<_>>());
         format!("{:016x}", u64::from_be_bytes(hash.as_chunks().0[0]))
     };
-    let is_set = |key: &&str| !setting(key).is_empty();
-    let optional = OPTIONAL_LOGINS.into_iter().filter(is_set);
-    let logins: Vec<&str> = LOGINS.into_iter().chain(optional).collect();
-    // Without quotas, the digest equals that of a release that has none.
     let quotas = if config.quotas.is_empty() {
         ""
     } else {
@@ -66,10 +46,10 @@ pub(super) fn digest(effective: &Effective, users: UsersSummary) -> AccessDigest
     };
     let issuers = crate::auth::issuer_summary(&config.authentication.issuers);
     AccessDigest {
-        users: of(&logins, &[&users.digest[..], &issuers].concat()),
+        users: of(logins, &[&users.digest[..], &issuers].concat()),
         user_count: users.count,
-        rules: of(&RULES, basis.id().as_bytes()),
-        policies: of(&["policy"], [basis.id(), quotas].concat().as_bytes()),
+        rules: of(rules, basis.id().as_bytes()),
+        policies: of(policies, [basis.id(), quotas].concat().as_bytes()),
         requires_login: Some(effective.protection.requires_login),
         has_rules: Some(effective.protection.has_rules),
         definitions: Some(basis.id().to_owned()),
@@ -80,10 +60,6 @@ pub(super) fn digest(effective: &Effective, users: UsersSummary) -> AccessDigest
 /// The protection that `master` enforces and `successor` does not share.
 pub(crate) fn missing(master: &MemberInfo, successor: &MemberInfo) -> Option<&'static str> {
     let enforced = master.access.as_ref()?;
-    // Release 0.1.0 has no rules, and its users cannot be compared.
-    if successor.keyspace_format.is_none() && enforced.has_rules != Some(true) {
-        return None;
-    }
     enforced.missing_from(successor.access.as_ref())
 }
 
@@ -114,7 +90,7 @@ fn remedy(
     expected: &AccessDigest,
 ) -> String {
     if expected.has_definitions() && !own.has_definitions() {
-        format!("Upgrade {node}, set its definitions_file, and restart it.")
+        format!("Set the definitions_file of {node}, and restart it.")
     } else if is_more_open(own, expected) {
         format!("Copy the users, rules and policies of {reference} to {node}, and restart {node}.")
     } else {
@@ -123,7 +99,7 @@ fn remedy(
 }
 
 /// Compares each member with the master, or with the first member, unless another has the logins or rules that this one
-/// lacks. Release 0.1.0 advertises no digest and is left out.
+/// lacks. A member that advertises no digest yet is left out.
 pub(crate) fn problems(
     members: &BTreeMap<NodeId, MemberInfo>,
     master: Option<&NodeId>,

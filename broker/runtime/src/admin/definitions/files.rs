@@ -1,43 +1,22 @@
 //! Reads definitions from a node's files: from `definitions_file`, and from its own users, rules and policies.
 
 use anyhow::Context;
-use replicamq_config::{Config, Definitions};
+use replicamq_config::{Config, Definitions, SETTINGS, Setting, UnderDefinitions};
 
 use super::basis::Protection;
 use super::passwords;
 use crate::auth::definitions_of;
 
-/// The keys and tables that have no effect while definitions are in force.
-const REPLACED: &[&str] = &[
-    "users_file",
-    "users_properties",
-    "groups_properties",
-    "certificate_groups",
-    "admin_realm",
-    "admin_users_properties",
-    "admin_groups_properties",
-    "client_login",
-    "anonymous_access",
-    "anonymous_user",
-    "anonymous_group",
-    "anonymous_fallback",
-    "admin_groups",
-    "operator_groups",
-    "monitor_groups",
-    "user",
-    "permission",
-    "policy",
-    "quota",
-];
-
+/// Whether a key or table has no effect while definitions are in force.
 pub(crate) fn is_replaced(key: &str) -> bool {
-    REPLACED.contains(&key)
+    Setting::named(key).is_some_and(|it| it.under_definitions == UnderDefinitions::Replaced)
 }
 
 /// The replaced keys that this node sets.
 pub(super) fn replaced_keys(own: &Config) -> Vec<&'static str> {
-    let is_set = |key: &&str| !matches!(own.settings.get(key), "" | "[]" | "false");
-    REPLACED.iter().copied().filter(is_set).collect()
+    let is_set = |key: &str| !matches!(own.settings.get(key), "" | "[]" | "false");
+    let keys = SETTINGS.iter().map(|setting| setting.name);
+    keys.filter(|key| is_set(key) && is_replaced(key)).collect()
 }
 
 /// The users, roles, rules and policies of a configuration and its files, with hashed passwords. It blocks.
