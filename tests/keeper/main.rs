@@ -5,4 +5,4 @@ mod faults;
 mod founding;
 mod joining;
 mod node;
-mod screening;
+mod older_members;

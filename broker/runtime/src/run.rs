@@ -82,6 +82,8 @@ struct Process {
     site_link: Option<replicamq_cluster::SiteLink>,
     /// The life before this one ended because its store was damaged.
     damaged: bool,
+    /// An earlier life has registered with ZooKeeper.
+    has_joined: bool,
 }
 
 fn log_admin_port(address: SocketAddr, advertised: &Address, is_tls: bool) {
@@ -129,7 +131,6 @@ pub(crate) async fn serve(
     tasks.spawn(controls.admin.clone().keep_definitions_copy());
     let mut tracker = JoinSet::new();
     tracker.spawn(controls.admin.clone().track_definitions());
-    let incarnation = controls.admin.incarnation().to_owned();
     let (addresses, told) = watch::channel(Addresses::default());
     let addresses = config.update_cluster_clients.then_some(addresses);
     let (lease, held) = watch::channel(0);
@@ -146,7 +147,7 @@ pub(crate) async fn serve(
     });
     let mut process = Process {
         site_link: None,
-        incarnation,
+        incarnation: controls.admin.incarnation().to_owned(),
         addresses,
         lease,
         bridge_settings,
@@ -159,6 +160,7 @@ pub(crate) async fn serve(
         reloads: controls.admin.reloads(),
         progress: controls.progress,
         damaged: false,
+        has_joined: false,
     };
     // The node is cancelled only if another task has panicked, or if it cannot enforce the definitions.
     tokio::select! {

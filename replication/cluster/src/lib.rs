@@ -42,3 +42,4 @@ pub use snapshot::{
 };
 pub use tls::{Certificates, LinkTls};
 pub use token::{InvisibleToken, TokenCheck};
+pub use version::{OlderNodes, is_too_old};

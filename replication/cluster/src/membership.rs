@@ -35,6 +35,7 @@ use tokio::task::{JoinError, JoinSet};
 
 use crate::limits::STOP_TIMEOUT;
 use crate::processes::Named;
+use crate::version::OlderNodes;
 use claims::Claims;
 #[cfg(any(test, fuzzing))]
 pub(crate) use fuzz::fuzz_znodes;
@@ -100,6 +101,8 @@ pub struct MembershipConfig {
     pub admin_address: String,
     /// The newest keyspace format that this node reads.
     pub keyspace_format: u32,
+    /// This process has been a member before, and joins again after it has reopened its store.
+    pub is_rejoining: bool,
     /// `optional` or `required`, if this node uses TLS with the others.
     pub replication_tls: Option<String>,
     /// Whether the admin port speaks TLS.
@@ -174,11 +177,11 @@ pub struct MemberInfo {
     pub role: String,
     /// Its last durable position when it wrote the znode; a hint.
     pub durable: Position,
-    /// The newest keyspace format that it reads. Release 0.1.0 does not advertise one.
+    /// The newest keyspace format that it reads. A member without one is [too old](crate::is_too_old).
     pub keyspace_format: Option<u32>,
-    /// Its disk usage. Release 0.1.0 advertises none.
+    /// Its disk usage.
     pub disk: DiskUsage,
-    /// Release 0.1.0 advertises none.
+    /// `None` until it has loaded its users.
     pub access: Option<AccessDigest>,
 }
 
@@ -194,12 +197,12 @@ pub struct AccessDigest {
     pub rules: String,
     /// Destination policies.
     pub policies: String,
-    /// Whether clients must log in. Release 0.2.0 does not say.
-    pub requires_login: Option<bool>,
-    /// Whether there are permission rules. Release 0.2.0 does not say.
-    pub has_rules: Option<bool>,
-    /// Identifies the definitions that the node enforces; empty if it uses its own files. Release 0.2.0 does not say.
-    pub definitions: Option<String>,
+    /// Whether clients must log in.
+    pub requires_login: bool,
+    /// Whether there are permission rules.
+    pub has_rules: bool,
+    /// Identifies the definitions that the node enforces; empty if it uses its own files.
+    pub definitions: String,
     /// Their version; 0 unless they are stored.
     pub definitions_version: u64,
 }
@@ -236,7 +239,7 @@ pub enum MembershipEvent {
     Keeper {
         /// For the quorum.
         keeper: Keeper,
-        /// The nodes that are present.
+        /// The nodes that are present. Unlike the other fields, this includes those that are too old to take part.
         members: BTreeMap<NodeId, MemberInfo>,
         /// All nodes that may vote, present or not, with their replication addresses.
         voters: BTreeMap<NodeId, String>,
@@ -333,6 +336,9 @@ pub enum RefusedMembership {
         /// Where the other is.
         address: String,
     },
+    /// Members of an unsupported release are running.
+    #[error(transparent)]
+    OlderNodes(OlderNodes),
     /// The access list does not admit us.
     #[error(
         "ZooKeeper denies access to {path}: on every node, set the zk_password that the cluster was created with"

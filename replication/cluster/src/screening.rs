@@ -134,12 +134,10 @@ async fn exchange(screening: Screening, host: Host, sender: wire::Sender) -> Res
     let Err(status) = client.exchange(sign(&token, request)).await else {
         return Ok(());
     };
-    // Releases before 0.4.0 say UNIMPLEMENTED whatever the token is, but check a pre-vote request in the same way.
-    // That request is also the one whose refusal a node of another cluster logs.
-    let is_other_cluster = matches!(Answer::from(status.clone()), Answer::OtherCluster(_));
-    if status.code() != Code::Unimplemented && !is_other_cluster {
+    if !matches!(Answer::from(status.clone()), Answer::OtherCluster(_)) {
         return Err(status);
     }
+    // A node of another cluster logs its refusal only for a pre-vote request.
     let request = wire::AskRequest {
         sender: Some(sender),
     };

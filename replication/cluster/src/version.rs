@@ -13,6 +13,23 @@ pub(crate) const PROTOCOL: u32 = 1;
 /// The oldest that it can work with.
 pub(crate) const PROTOCOL_MIN: u32 = 1;
 
+/// The oldest keyspace format that a peer may advertise. Every master writes at least this format.
+const PEER_FORMAT_MIN: u32 = 8;
+
+/// Whether a node that advertises this keyspace format, or none, cannot share a cluster or a store with this build.
+#[must_use]
+pub fn is_too_old(keyspace_format: Option<u32>) -> bool {
+    keyspace_format.is_none_or(|format| format < PEER_FORMAT_MIN)
+}
+
+/// The names of the running nodes that are [too old](is_too_old) for this node to start beside them.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "a release that is too old for a rolling upgrade runs on {}: upgrade the cluster to 0.5.0 first, or stop all nodes before you start this release",
+    .0.join(", ")
+)]
+pub struct OlderNodes(pub Vec<String>);
+
 /// Why a node cannot be worked with; who must be upgraded first.
 pub(crate) fn check(sender: &wire::Sender) -> Result<(), String> {
     // Builds from before these fields.

@@ -1,7 +1,6 @@
 //! The thread that reads log and store over and over, at leisure: what rots unread is
 //! found while other nodes still hold it.
 
-use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, TryRecvError};
@@ -24,8 +23,6 @@ const UNFILLED_PAUSE: Duration = Duration::from_secs(1);
 
 /// It ends when the other end is dropped.
 pub(crate) enum Command {
-    /// Begin the next pass without waiting for its time.
-    Now,
     /// Read the tables at once and at full speed.
     Verify,
 }
@@ -39,8 +36,6 @@ pub(crate) struct Scrubber {
     /// `None`: it reads only on request.
     pub(crate) scrub: Option<Scrub>,
     pub(crate) log_options: LogOptions,
-    /// What was asked for in the middle of a pass: it may have come too late for that one.
-    pub(crate) again: Cell<bool>,
 }
 
 /// Why it reads no further.
@@ -114,9 +109,7 @@ impl Scrubber {
                 },
             };
             (self.notify)(found);
-            if !self.again.take()
-                && let Err(stop) = wait(commands, scrub.every)
-            {
+            if let Err(stop) = wait(commands, scrub.every) {
                 return stop;
             }
         }
@@ -168,9 +161,7 @@ impl Scrubber {
     fn pause(&self, commands: &Receiver<Command>) -> Result<(), Stop> {
         let rate = self.scrub.map_or(u64::MAX, |it| it.bytes_per_second.max(1));
         let nanos = SLICE_BYTES as u64 * 1_000_000_000 / rate;
-        let asked = wait(commands, Duration::from_nanos(nanos))?;
-        self.again.set(self.again.get() || asked);
-        Ok(())
+        wait(commands, Duration::from_nanos(nanos))
     }
 }
 
@@ -183,12 +174,10 @@ fn rot(error: FatalError) -> Result<FatalError, FatalError> {
     }
 }
 
-/// Whether it was asked for the next pass before the time was over.
-fn wait(commands: &Receiver<Command>, time: Duration) -> Result<bool, Stop> {
+fn wait(commands: &Receiver<Command>, time: Duration) -> Result<(), Stop> {
     match commands.recv_timeout(time) {
-        Ok(Command::Now) => Ok(true),
         Ok(Command::Verify) => Err(Stop::Verify),
-        Err(RecvTimeoutError::Timeout) => Ok(false),
+        Err(RecvTimeoutError::Timeout) => Ok(()),
         Err(RecvTimeoutError::Disconnected) => Err(Stop::Closed),
     }
 }

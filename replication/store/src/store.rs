@@ -199,14 +199,6 @@ impl Store {
         send(&self.queues().applier, applier::Command::Compact(compacts));
     }
 
-    /// Has everything read soon, if it is scrubbed at all: somebody saw signs of damage.
-    pub fn scrub_now(&self) {
-        if let Some(scrubber) = &self.queues().scrubber {
-            // A full queue is asked often enough.
-            drop(scrubber.try_send(scrub::Command::Now));
-        }
-    }
-
     /// Appends entries to the log, which must follow its last one; answered by
     /// [`StoreEvent::Logged`].
     pub fn append(&self, entries: Vec<Entry>) {

@@ -50,9 +50,9 @@ pub(super) fn digest(effective: &Effective, users: UsersSummary) -> AccessDigest
         user_count: users.count,
         rules: of(rules, basis.id().as_bytes()),
         policies: of(policies, [basis.id(), quotas].concat().as_bytes()),
-        requires_login: Some(effective.protection.requires_login),
-        has_rules: Some(effective.protection.has_rules),
-        definitions: Some(basis.id().to_owned()),
+        requires_login: effective.protection.requires_login,
+        has_rules: effective.protection.has_rules,
+        definitions: basis.id().to_owned(),
         definitions_version: basis.version(),
     }
 }
@@ -65,19 +65,15 @@ pub(crate) fn missing(master: &MemberInfo, successor: &MemberInfo) -> Option<&'s
 
 /// Whether `node` has no logins or no rules although `other` has them.
 fn is_more_open(node: &AccessDigest, other: &AccessDigest) -> bool {
-    let pairs = [
-        (node.requires_login, other.requires_login),
-        (node.has_rules, other.has_rules),
-    ];
-    pairs.contains(&(Some(false), Some(true)))
+    (other.requires_login && !node.requires_login) || (other.has_rules && !node.has_rules)
 }
 
 /// Whether a new master must leave its clients to another node. Stored definitions are the same on every master.
 pub(crate) fn must_yield(own: &Effective, other: &AccessDigest) -> bool {
     // The master's advertised digest may not reflect the definitions that it has just loaded.
     let enforced = AccessDigest {
-        requires_login: Some(own.protection.requires_login),
-        has_rules: Some(own.protection.has_rules),
+        requires_login: own.protection.requires_login,
+        has_rules: own.protection.has_rules,
         ..AccessDigest::default()
     };
     own.basis.version() == 0 && is_more_open(&enforced, other)
@@ -127,8 +123,7 @@ pub(crate) fn problems(
         } else {
             "After a failover"
         };
-        let lacks_logins =
-            (own.requires_login, expected.requires_login) == (Some(false), Some(true));
+        let lacks_logins = expected.requires_login && !own.requires_login;
         let remedy = remedy(node, own, reference, expected);
         let mut add = |code: &str, subject: &str, consequence: &str| {
             problems.push(wire::Problem {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use replicamq_cluster::is_too_old;
 use replicamq_config::ZooKeeperState;
 use replicamq_proto::admin::v1 as wire;
 use replicamq_quorum::majority;
@@ -63,7 +64,9 @@ impl AdminHandle {
 fn obstacle_to_stop(status: &wire::StatusResponse) -> Option<String> {
     let zookeeper = ZooKeeperState::parse(&status.zookeeper);
     if zookeeper == ZooKeeperState::Unused {
-        let is_alone = status.master == status.node && status.members.len() == 1;
+        let can_take_over =
+            |one: &wire::MemberStatus| one.node != status.node && !is_too_old(Some(one.format));
+        let is_alone = status.master == status.node && !status.members.iter().any(can_take_over);
         return is_alone.then(|| "it is the master, and there is no standby".to_owned());
     }
     if status.replicas == 1 {
@@ -149,6 +152,7 @@ mod tests {
         let member = |name: char| wire::MemberStatus {
             node: name.to_string(),
             is_in_sync: name != 'c',
+            format: 8,
             ..Default::default()
         };
         wire::StatusResponse {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use replicamq_cluster::MemberInfo;
+use replicamq_cluster::{MemberInfo, is_too_old};
 use replicamq_config::{Config, MemberRole, ZooKeeperState};
 use replicamq_node::Node;
 use replicamq_proto::admin::v1 as wire;
@@ -192,6 +192,7 @@ impl Board {
             problems: drift::problems(&self.members, serving.as_ref()),
             ..Default::default()
         };
+        status.problems.extend(older_members(&self.members));
         if let Some(group) = &self.group {
             describe_group(&mut status, group);
         }
@@ -235,12 +236,7 @@ impl Board {
             (None, Role::Replica { master, .. }) => master,
             (None, _) => return None,
         };
-        self.members
-            .get(master)?
-            .access
-            .as_ref()?
-            .definitions
-            .as_deref()
+        Some(&self.access_of(master)?.definitions)
     }
 
     /// The protection that this node enforces and `node` does not share.
@@ -350,6 +346,23 @@ impl Board {
             ..Default::default()
         }
     }
+}
+
+/// Names the members that have started beside this node, although their release is too old.
+fn older_members(members: &BTreeMap<NodeId, MemberInfo>) -> Option<wire::Problem> {
+    let older = members
+        .iter()
+        .filter(|(_, it)| is_too_old(it.keyspace_format));
+    let names: Vec<&str> = older.map(|(node, _)| node.as_str()).collect();
+    (!names.is_empty()).then(|| wire::Problem {
+        code: "mixed_versions".to_owned(),
+        severity: "warning".to_owned(),
+        summary: format!(
+            "A release that is too old to take part runs on {}.",
+            names.join(", ")
+        ),
+        remedy: "Upgrade or stop it. Until then, no other node can be restarted.".to_owned(),
+    })
 }
 
 /// Replaces the fields that describe a quorum.

@@ -15,6 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
+use replicamq_cluster::OlderNodes;
 use replicamq_config::Config;
 use replicamq_core::Difference;
 use replicamq_storage::Roster;
@@ -23,7 +24,7 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 pub(crate) use self::roster::GroupView;
-use self::roster::Record;
+use self::roster::{Record, older_brokers};
 pub(crate) use self::seat::{LockLost, Seat};
 use super::engine::stopped;
 use super::start::Backend;
@@ -38,6 +39,12 @@ const ROSTER_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A stopping broker waits so long for its entry in the roster to be removed.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A starting broker waits so long for its first reading of the roster. It goes on without one.
+const FIRST_READING_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The entry of a killed broker has left the roster by then. In a database, it lasts three seconds.
+const ENTRY_EXPIRY: Duration = Duration::from_secs(5);
 
 /// The result of trying the lock.
 enum Attempt {
@@ -155,6 +162,12 @@ impl Group {
             let attempt = self.lock.attempt().await?;
             if self.lock.is_usable() && self.is_listed.borrow().is_none() {
                 self.is_listed.send_replace(Some(true));
+                if let Err(older) = self.refuse_older_brokers().await {
+                    if let Attempt::Acquired(backend) = attempt {
+                        self.close(backend.close());
+                    }
+                    return Err(older.into());
+                }
             }
             match attempt {
                 Attempt::Acquired(backend) => {
@@ -178,6 +191,20 @@ impl Group {
                 return Ok(None);
             }
         }
+    }
+
+    /// Fails if a broker of an unsupported release is running, which could not take over from this one.
+    async fn refuse_older_brokers(&mut self) -> Result<(), OlderNodes> {
+        let is_read = |roster: &Roster| roster.brokers.contains_key(&self.process);
+        drop(timeout(FIRST_READING_TIMEOUT, self.roster.wait_for(is_read)).await);
+        let older = OlderNodes(older_brokers(&self.roster.borrow()));
+        if older.0.is_empty() {
+            return Ok(());
+        }
+        self.obstacle.send_replace(older.to_string());
+        let have_left = |roster: &Roster| is_read(roster) && older_brokers(roster).is_empty();
+        let left = timeout(ENTRY_EXPIRY, self.roster.wait_for(have_left)).await;
+        left.map(drop).map_err(|_| older)
     }
 
     fn obstruct(&self, reason: String) {

@@ -235,8 +235,8 @@ impl Engine {
         let unfinished =
             Some(self.handover.drained.borrow().unfinished).filter(|it| !it.is_empty());
         let profile = Profile {
-            requires_login: access.requires_login == Some(true),
-            has_rules: access.has_rules == Some(true),
+            requires_login: access.requires_login,
+            has_rules: access.has_rules,
             has_definitions: access.definitions_version > 0,
             users: access.users,
             rules: access.rules,

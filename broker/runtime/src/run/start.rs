@@ -87,6 +87,11 @@ impl Backend {
             closed: async {}.boxed(),
         }
     }
+
+    /// Closes a store that no node loop has used.
+    pub(super) fn close(self) -> impl Future<Output = anyhow::Result<()>> + Send + 'static {
+        close(self.storage, [self.released, self.closed])
+    }
 }
 
 /// A backend's `released` and `closed`.
@@ -334,7 +339,7 @@ impl Process {
 /// Closes the clients and leaves the cluster. Returns the client ports, and the future that closes the store.
 async fn take_down(
     runner: Runner,
-    [released, closed]: Closing,
+    closing: Closing,
 ) -> (
     anyhow::Result<Vec<Reserved>>,
     impl Future<Output = anyhow::Result<()>> + Send + 'static,
@@ -344,14 +349,14 @@ async fn take_down(
     let retired = engine.clients.retire().await.map_err(Into::into);
     engine.fetching.shutdown().await;
     engine.network.stop().await;
-    let storage = engine.storage;
-    let close = async move {
-        released.await;
-        tokio::task::spawn_blocking(move || drop(storage)).await?;
-        closed.await;
-        Ok(())
-    };
-    (retired, close)
+    (retired, close(engine.storage, closing))
+}
+
+async fn close(storage: Box<dyn Storage>, [released, closed]: Closing) -> anyhow::Result<()> {
+    released.await;
+    tokio::task::spawn_blocking(move || drop(storage)).await?;
+    closed.await;
+    Ok(())
 }
 
 /// How a life of the node ended. Damage is repaired once: a store that is damaged again before it is in

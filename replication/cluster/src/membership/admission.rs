@@ -11,14 +11,13 @@ impl AccessDigest {
     /// Whether definitions replace the node's own files.
     #[must_use]
     pub fn has_definitions(&self) -> bool {
-        self.definitions.as_ref().is_some_and(|id| !id.is_empty())
+        !self.definitions.is_empty()
     }
 
     /// Whether this node has definitions, and `other` would enforce definitions too if it became master.
     #[must_use]
     pub fn shares_definitions_with(&self, other: &Self) -> bool {
-        let reads_store = self.definitions_version > 0 && other.definitions.is_some();
-        reads_store || self.has_definitions() && other.has_definitions()
+        self.definitions_version > 0 || self.has_definitions() && other.has_definitions()
     }
 
     /// Names the protection that this node enforces and `other` does not share. `other` is `None` for a node without a digest.
@@ -27,11 +26,10 @@ impl AccessDigest {
         if other.is_some_and(|it| self.shares_definitions_with(it)) {
             return None;
         }
-        let has_users =
-            other.is_some_and(|it| it.users == self.users && it.requires_login != Some(false));
+        let has_users = other.is_some_and(|it| it.users == self.users && it.requires_login);
         let has_rules = other.is_some_and(|it| it.rules == self.rules);
-        let lacks_users = self.requires_login == Some(true) && !has_users;
-        let lacks_rules = self.has_rules == Some(true) && !has_rules;
+        let lacks_users = self.requires_login && !has_users;
+        let lacks_rules = self.has_rules && !has_rules;
         match (lacks_users, lacks_rules) {
             (true, true) => Some("users and permission rules"),
             (true, false) => Some("users"),
@@ -59,8 +57,8 @@ mod tests {
         AccessDigest {
             users: users.to_owned(),
             rules: rules.to_owned(),
-            requires_login: Some(!users.is_empty()),
-            has_rules: Some(!rules.is_empty()),
+            requires_login: !users.is_empty(),
+            has_rules: !rules.is_empty(),
             ..AccessDigest::default()
         }
     }
@@ -77,10 +75,9 @@ mod tests {
                 Some("users and permission rules")
             );
         }
-        let released = serde_json::from_str(r#"{"users": "u", "rules": "r"}"#).unwrap();
-        assert_eq!(secured.missing_from(Some(&released)), None);
+        assert_eq!(secured.missing_from(Some(&digest("u", "r"))), None);
         let without_users = AccessDigest {
-            requires_login: Some(true),
+            requires_login: true,
             ..open.clone()
         };
         assert_eq!(without_users.missing_from(Some(&open)), Some("users"));

@@ -4,18 +4,25 @@
 //! answer to the last attempt may have been lost.
 
 mod newcomer;
+mod older_members;
+
+use std::time::Duration;
 
 use replicamq_quorum::{Epoch, NodeId, Resizing};
 use tokio::time::Instant;
 use zookeeper_client as zk;
 
 use super::run::{Broken, Runner, Session};
-use super::view::get;
+use super::view::{Watches, get, list};
 use super::znodes::{
     ClusterNode, EpochNode, FORMAT, MEMBER, MemberNode, PastRecord, Places, VoterNode, rank,
     to_json,
 };
 use super::{MembershipEvent, Past, RefusedMembership, Standing, access_list};
+
+/// The znode of a dead process has expired by then, even if its session timeout was longer than this node's.
+/// By default, ZooKeeper grants at most 40 s.
+const EXPIRY_MAX: Duration = Duration::from_mins(1);
 
 /// A member as it was found.
 struct Found {
@@ -30,10 +37,12 @@ struct Found {
 impl Runner {
     pub(super) async fn join(&mut self, session: &mut Session) -> Result<(), Broken> {
         self.member = None;
+        self.refuse_older_members(session).await?;
         self.screen(session).await?;
         if self.needs_roll_call() {
             self.roll_call(session).await?;
             // Another node may have restored its cluster during the wait.
+            self.refuse_older_members(session).await?;
             self.screen(session).await?;
         }
         self.prepare(session).await?;
@@ -496,6 +505,16 @@ impl Runner {
             Err(_) => Err(duplicate),
         }
     }
+}
+
+/// All members, with a watch on their list. The cluster need not exist yet.
+async fn watch_members(session: &mut Session, watches: &mut Watches) -> Result<Vec<Found>, Broken> {
+    let (client, path) = (session.client.clone(), session.paths.members.clone());
+    let names = match session.during(list(&client, &path, watches)).await {
+        Err(Broken::Error(zk::Error::NoNode)) => Vec::new(),
+        names => names?,
+    };
+    read_members(session, names).await
 }
 
 /// The members with these znode names, except those that have gone or cannot be parsed.

@@ -5,7 +5,6 @@ mod request;
 mod survey;
 mod verdict;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use replicamq_proto::reported::MemberRole;
@@ -185,8 +184,6 @@ pub struct ClusterView {
     pub places: Vec<Place>,
     /// Set once the cluster has been resized.
     pub resizing: Option<Resizing>,
-    /// The newest keyspace format of each running node that advertises one.
-    pub keyspace_formats: BTreeMap<NodeId, u32>,
 }
 
 impl ClusterView {
@@ -364,13 +361,10 @@ impl Operator {
             }
         }
         places.sort_by(|a, b| a.node.cmp(&b.node));
-        let format =
-            |member: &MemberNode| Some((NodeId::new(&member.node), member.keyspace_format?));
         Ok(ClusterView {
             cluster,
             replicas: size.replicas,
             resizing,
-            keyspace_formats: live.iter().filter_map(format).collect(),
             epoch: Epoch(epoch),
             master: master.as_deref().map(NodeId::new),
             places,
@@ -409,12 +403,8 @@ impl Operator {
     }
 
     /// Makes this the store that the node is known by, whatever it holds.
-    pub async fn adopt(&self, node: &NodeId, store: &str) -> Result<(), OperateError> {
-        self.adopt_at(node, store, None).await
-    }
-
-    /// Like [`Self::adopt`], and records the end of the log for later surveys.
-    pub async fn adopt_at(
+    /// `end` is the end of its log, which later surveys use.
+    pub async fn adopt(
         &self,
         node: &NodeId,
         store: &str,
@@ -480,7 +470,6 @@ mod tests {
             epoch: Epoch(4),
             master: None,
             resizing: None,
-            keyspace_formats: BTreeMap::new(),
             places,
         };
         let may = view.may_replace(&NodeId::new(old), &NodeId::new(new));

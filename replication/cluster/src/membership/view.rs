@@ -256,6 +256,16 @@ impl Runner {
         };
         let mut members = BTreeMap::new();
         for (node, (rank, member)) in newest {
+            // It could not read the store as master, so it gets no data, and its votes do not count.
+            if member.is_too_old() {
+                if self.quiet.allows(&format!("{node} too old")) {
+                    tracing::warn!("ignoring {node}, whose release is too old: upgrade it");
+                }
+                voters.remove(&node);
+                processes.remove(&node);
+                members.insert(node, info(member));
+                continue;
+            }
             // The newest address of a live node is in its own znode.
             voters.insert(node.clone(), member.replication.clone());
             let named = Named {

@@ -141,7 +141,7 @@ pub(super) struct Places {
     pub(super) recreated: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) resized: Option<ResizedRecord>,
-    /// The node that may be added without the cluster's users and rules. Earlier releases ignore this field.
+    /// The node that may be added without the cluster's users and rules.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) forced: Option<String>,
 }
@@ -262,7 +262,7 @@ pub(super) struct MemberNode {
     pub(super) admin: String,
     pub(super) incarnation: String,
     pub(super) store: String,
-    /// Release 0.1.0 neither writes nor reads this field.
+    /// Absent from the znode of a release that is too old to be a member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) keyspace_format: Option<u32>,
     #[serde(default)]
@@ -271,10 +271,10 @@ pub(super) struct MemberNode {
     pub(super) access: Option<super::AccessDigest>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) replication_tls: Option<String>,
-    /// Not a scheme in `admin`, which release 0.1.0 would take for the host.
+    /// `admin` has no scheme.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) admin_tls: bool,
-    /// The store has no entries. Releases before 0.3.0 do not say, and ignore `VoterNode::accepted`.
+    /// The store has no entries.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) empty: bool,
 }
@@ -320,6 +320,10 @@ impl MemberNode {
             admin_tls: config.admin_tls,
             empty: config.is_empty && advert.durable == Position::default(),
         }
+    }
+
+    pub(super) fn is_too_old(&self) -> bool {
+        crate::version::is_too_old(self.keyspace_format)
     }
 
     pub(super) fn durable(&self) -> Position {

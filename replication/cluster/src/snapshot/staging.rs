@@ -32,8 +32,6 @@ struct Writer {
     file: File,
     path: PathBuf,
     written: u64,
-    /// An earlier transfer began the file, and this one has not added to it yet.
-    is_resumed: bool,
 }
 
 /// A transfer: which file is next, and how much came.
@@ -198,7 +196,6 @@ impl<'a> Transfer<'a> {
             file: opened,
             path,
             written,
-            is_resumed,
         });
         Ok(())
     }
@@ -235,12 +232,6 @@ impl<'a> Transfer<'a> {
             offset: chunk.offset,
             why,
         };
-        // A master of release 0.1.0 resumes at the start of a file.
-        if std::mem::take(&mut writer.is_resumed) && chunk.offset == 0 {
-            writer.file.rewind().await.map_err(disk(&writer.path))?;
-            self.received = self.received.saturating_sub(writer.written);
-            writer.written = 0;
-        }
         if usize::try_from(chunk.file) != Ok(self.staged.complete) || chunk.offset != writer.written
         {
             return Err(damaged("it is out of order"));

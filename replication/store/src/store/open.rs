@@ -1,6 +1,5 @@
 //! Opens a data directory and starts the store's threads. A node whose tables are damaged may start with its log alone.
 
-use std::cell::Cell;
 use std::fs;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::PathBuf;
@@ -127,7 +126,6 @@ impl Store {
             notify: Arc::clone(&self.notify),
             scrub: self.options.scrub,
             log_options: self.directory.log_options(&self.options),
-            again: Cell::new(false),
         });
         self.queues = Some(Queues {
             writer: self.spawn("replicamq-log", |commands| writer.run(&commands))?,

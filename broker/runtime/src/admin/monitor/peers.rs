@@ -19,8 +19,8 @@ pub(crate) struct Peer {
     pub(crate) quorum_round_trip_ms: Option<u64>,
     /// A lower bound.
     pub(crate) clock_difference_ms: u64,
-    /// The running nodes that the peer cannot reach; `None` if its release does not report them.
-    pub(crate) unreachable: Option<Vec<String>>,
+    /// The running nodes that the peer cannot reach.
+    pub(crate) unreachable: Vec<String>,
     round_trips_ms: VecDeque<u64>,
 }
 
@@ -85,18 +85,12 @@ impl Peers {
     /// Each known pair of nodes of which the first cannot reach the second.
     pub(crate) fn broken_links(&self, own: &str) -> Vec<(String, String)> {
         let others = self.nodes.iter().flat_map(|(from, peer)| {
-            let unreachable = peer.unreachable.iter().flatten();
+            let unreachable = peer.unreachable.iter();
             unreachable.map(move |to| (from.to_string(), to.clone()))
         });
         let unreachable = self.unreachable().into_iter();
         let own = unreachable.map(|to| (own.to_owned(), to));
         others.chain(own).collect()
-    }
-
-    /// The nodes whose release does not report which nodes they reach.
-    pub(crate) fn without_reachability(&self) -> Vec<String> {
-        let older = self.nodes.iter().filter(|it| it.1.unreachable.is_none());
-        older.map(|(node, _)| node.to_string()).collect()
     }
 
     fn assess_faults(&self, conditions: &mut Conditions) {

@@ -1,6 +1,7 @@
 //! Derives the conditions that need an operator's attention from a status.
 
 use bytesize::ByteSize;
+use replicamq_cluster::is_too_old;
 use replicamq_config::{MemberRole, ReportedStore, StoreKind, ZooKeeperState};
 use replicamq_proto::admin::v1 as wire;
 use replicamq_quorum::majority;
@@ -25,7 +26,7 @@ const ELECTIONS_FREQUENT: usize = 4;
 const ELECTIONS_WINDOW_MINUTES: u64 = 10;
 
 /// The problems that every node derives itself, so a replica does not copy them from the master.
-const DERIVED: [&str; 16] = [
+const DERIVED: [&str; 15] = [
     "users_differ",
     "rules_differ",
     "policies_differ",
@@ -40,7 +41,6 @@ const DERIVED: [&str; 16] = [
     "disk_short",
     "producers_blocked",
     "mixed_versions",
-    "reachability_unknown",
     "frequent_elections",
 ];
 
@@ -95,7 +95,6 @@ impl AdminHandle {
         let has_masters_view = masters.is_some() || status.master == status.node;
         problems.of_cluster(status, has_masters_view, &explained);
         problems.0.extend(zookeeper);
-        problems.of_older_peers(&self.monitor().peers().without_reachability());
         if self.config().has_standbys() && !status.master.is_empty() && status.members.len() == 1 {
             let summary = "There is no standby, so a failure of the master stops the service.";
             let remedy = "Start another broker with the same store.";
@@ -242,7 +241,11 @@ impl Problems {
             let remedy = "Start the remaining nodes with the same zk_address and zk_path.";
             self.add(WARNING, "node_absent", summary, remedy);
         }
-        let formats = status.members.iter().filter(|one| one.format > 0);
+        // An absent member has no format, and the node loop reports a member that is too old.
+        let formats = status
+            .members
+            .iter()
+            .filter(|one| !is_too_old(Some(one.format)));
         let newest = formats.clone().map(|one| one.format).max();
         let older = formats.filter(|one| Some(one.format) < newest);
         let older: Vec<&str> = older.map(|one| one.node.as_str()).collect();
@@ -260,17 +263,6 @@ impl Problems {
                 longest.waited_ms / 1_000
             );
             self.add(WARNING, "producers_blocked", summary, &longest.reason);
-        }
-    }
-
-    fn of_older_peers(&mut self, nodes: &[String]) {
-        if !nodes.is_empty() {
-            let summary = format!(
-                "The release on {} does not report which nodes it can reach.",
-                nodes.join(", ")
-            );
-            let remedy = "Finish the upgrade. Until then, `check can-stop` assumes that those connections work.";
-            self.add(WARNING, "reachability_unknown", summary, remedy);
         }
     }
 
@@ -420,7 +412,7 @@ mod tests {
             role: role.to_owned(),
             connected: true,
             is_in_sync: true,
-            format: 6,
+            format: 9,
             ..Default::default()
         };
         let mut status = wire::StatusResponse {
@@ -458,7 +450,7 @@ mod tests {
             (one.is_in_sync, one.role) = (false, "unfilled".into());
         });
         assert_eq!(unfilled, ["no_spare_node", "node_resynchronizing"]);
-        let both = codes(true, |one| (one.format, one.is_short_of_space) = (5, true));
+        let both = codes(true, |one| (one.format, one.is_short_of_space) = (8, true));
         assert_eq!(both, ["disk_short", "mixed_versions"]);
         assert_eq!(
             codes(false, |one| one.is_in_sync = false),

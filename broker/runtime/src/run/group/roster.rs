@@ -1,8 +1,8 @@
 //! The record that each broker publishes in its store's roster, and the group as these records show it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use replicamq_cluster::{AccessDigest, MemberInfo};
+use replicamq_cluster::{AccessDigest, MemberInfo, is_too_old};
 use replicamq_config::{Config, MemberRole};
 use replicamq_core::KEYSPACE_FORMAT;
 use replicamq_quorum::NodeId;
@@ -87,6 +87,14 @@ impl Record {
             ..MemberInfo::default()
         }
     }
+}
+
+/// The names of the listed brokers whose release is too old to share a store with this one.
+pub(super) fn older_brokers(roster: &Roster) -> Vec<String> {
+    let records = roster.brokers.values().filter_map(|it| Record::decode(it));
+    let older = records.filter(|record| is_too_old(Some(record.keyspace_format)));
+    let names: BTreeSet<String> = older.map(|record| record.node).collect();
+    names.into_iter().collect()
 }
 
 impl GroupView {

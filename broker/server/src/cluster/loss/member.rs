@@ -125,7 +125,7 @@ async fn record_acceptance(
     drop(store);
     let end = look(options)?.map(|seen| seen.last);
     // Reading the log may have outlasted the session.
-    connect(cluster).await?.adopt_at(&node, &id, end).await?;
+    connect(cluster).await?.adopt(&node, &id, end).await?;
     print(&[accepted(&node)])?;
     print(&quorum)
 }

@@ -23,7 +23,7 @@ pub(super) async fn accept(access: KeeperAccess, args: &AcceptLossArgs) -> anyho
     let deadline = Instant::now() + REPORT_TIMEOUT;
     let (survey, plan) = loop {
         let survey = operator.survey(&lost).await;
-        match operator.accept_loss_of(&lost, dry_run).await {
+        match operator.accept_loss(&lost, dry_run).await {
             Err(OperateError::Loss(_) | OperateError::Changed) if Instant::now() < deadline => {
                 sleep(POLL_EVERY).await;
             }

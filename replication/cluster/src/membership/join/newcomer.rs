@@ -10,12 +10,11 @@ use futures::future::{BoxFuture, join_all};
 use futures::stream::FuturesUnordered;
 use replicamq_proto::replication::v1 as wire;
 use tokio::time::{Instant, timeout};
-use zookeeper_client as zk;
 
-use super::{Found, parse, read_members};
+use super::{EXPIRY_MAX, Found, parse, watch_members};
 use crate::membership::RefusedMembership;
 use crate::membership::run::{Broken, Runner, Session};
-use crate::membership::view::{Watches, get, list};
+use crate::membership::view::{Watches, get};
 use crate::membership::znodes::ClusterNode;
 use crate::screening::{Answer, Caller, Screening};
 use crate::version::{PROTOCOL, PROTOCOL_MIN};
@@ -25,10 +24,6 @@ const PAUSE: (Duration, Duration) = (Duration::from_millis(10), Duration::from_m
 
 /// A shorter wait for the members is normal when nodes start together, and is not reported.
 const REPORT_AFTER: Duration = Duration::from_secs(2);
-
-/// The znode of a dead process has expired by then, even if its session timeout was longer than this node's.
-/// By default, ZooKeeper grants at most 40 s.
-const EXPIRY_MAX: Duration = Duration::from_mins(1);
 
 /// The live members at one moment, without earlier processes of this directory.
 struct Census {
@@ -175,11 +170,7 @@ impl Runner {
         watches: &mut Watches,
     ) -> Result<Option<Census>, Broken> {
         let (client, paths) = (session.client.clone(), session.paths.clone());
-        let names = match session.during(list(&client, &paths.members, watches)).await {
-            Err(Broken::Error(zk::Error::NoNode)) => Vec::new(),
-            names => names?,
-        };
-        let mut members = read_members(session, names).await?;
+        let mut members = watch_members(session, watches).await?;
         let is_own = |one: &Found| one.member.incarnation == self.config.incarnation;
         if members.iter().any(is_own) {
             return Ok(None);

@@ -117,12 +117,8 @@ fn plan(members: &[(NodeId, Holding)], size: usize) -> Result<LossPlan, String> 
 
 impl Operator {
     /// Records which empty nodes may vote, unless `dry_run` is set. The nodes act on the record by themselves.
-    pub async fn accept_loss(&self, dry_run: bool) -> Result<LossPlan, OperateError> {
-        self.accept_loss_of(&[], dry_run).await
-    }
-
-    /// Like [`Self::accept_loss`], without waiting for the stopped members in `lost`.
-    pub async fn accept_loss_of(
+    /// It does not wait for the stopped members in `lost`.
+    pub async fn accept_loss(
         &self,
         lost: &[NodeId],
         dry_run: bool,

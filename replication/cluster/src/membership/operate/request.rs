@@ -12,9 +12,6 @@ use super::{ClusterView, OperateError, Operator, Place, parse};
 /// The limit of the `replicas` key.
 const VOTERS_MAX: usize = 9;
 
-/// The first keyspace format whose release reads voter sets.
-const KEYSPACE_FORMAT_MIN: u32 = 6;
-
 /// A change of the voting members.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {
@@ -68,14 +65,14 @@ impl ClusterView {
         }
         check_names(&wanted)?;
         if self.resizing.is_none() {
-            self.check_upgraded(wanted.remove.as_ref())?;
+            self.check_running(wanted.remove.as_ref())?;
         }
         self.check_quorums(&wanted)?;
         Ok(wanted)
     }
 
-    /// A node of an earlier release would go on with its configured size.
-    fn check_upgraded(&self, removed: Option<&NodeId>) -> Result<(), OperateError> {
+    /// The first change replaces the configured size on every node that remains.
+    fn check_running(&self, removed: Option<&NodeId>) -> Result<(), OperateError> {
         if self.places.len() < self.replicas {
             return refused(format!(
                 "only {} of the cluster's {} nodes have ever joined: start the others first",
@@ -84,15 +81,9 @@ impl ClusterView {
             ));
         }
         for Place { node, role, .. } in &self.places {
-            let format = self.keyspace_formats.get(node);
             if role.is_none() && removed != Some(node) {
                 return refused(format!(
-                    "{node} is not running, so its release is unknown: the first change of size needs every remaining node upgraded and running"
-                ));
-            }
-            if role.is_some() && format.is_none_or(|format| *format < KEYSPACE_FORMAT_MIN) {
-                return refused(format!(
-                    "{node} runs a release that cannot change the size of a cluster: upgrade every node first"
+                    "{node} is not running: the first change of size needs every remaining node running"
                 ));
             }
         }
@@ -215,14 +206,12 @@ mod tests {
     fn view(names: &str) -> ClusterView {
         let node = |name: char| place(&name.to_lowercase().to_string(), true, name.is_uppercase());
         let places: Vec<Place> = names.chars().map(node).collect();
-        let running = places.iter().filter(|place| place.role.is_some());
         ClusterView {
             cluster: "c".to_owned(),
             replicas: places.len(),
             epoch: Epoch(4),
             master: None,
             resizing: None,
-            keyspace_formats: running.map(|place| (place.node.clone(), 6)).collect(),
             places,
         }
     }
@@ -259,11 +248,9 @@ mod tests {
     }
 
     #[test]
-    fn an_earlier_release_or_a_pending_change_is_in_the_way() {
+    fn a_pending_change_is_in_the_way() {
         let mut view = view("ABC");
         let adding = view.plan(&Change::Add(NodeId::new("d"))).unwrap();
-        view.keyspace_formats.remove(&NodeId::new("b"));
-        assert!(said(&view, "+d").contains("upgrade every node"));
         view.resizing = Some(adding);
         assert_eq!(said(&view, "+d"), "accepted");
         assert_eq!(said(&view, "-d"), "accepted");

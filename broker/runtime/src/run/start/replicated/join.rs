@@ -80,6 +80,7 @@ impl Process {
                 return Ok(Joined::Stopped);
             }
         };
+        self.has_joined = true;
         if let Some(founding) = founding {
             founding.complete(store, standing, recovered)?;
         }
@@ -226,6 +227,7 @@ impl Process {
             client_addresses: config.client_addresses(),
             admin_address: authority(&config.admin),
             keyspace_format: KEYSPACE_FORMAT,
+            is_rejoining: self.has_joined,
             security: keeper_security(&cluster.zk_security),
             replication_tls: cluster.tls.as_ref().map(|tls| tls.mode.to_string()),
             admin_tls: config.admin_tls,

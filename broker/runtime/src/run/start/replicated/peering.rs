@@ -43,8 +43,8 @@ struct Report {
     /// The description of each condition, by its code.
     conditions: BTreeMap<String, String>,
     logins: Option<Logins>,
-    /// The running nodes that the sender cannot reach. Release 0.4.0 does not report them.
-    unreachable: Option<Vec<String>>,
+    /// The running nodes that the sender cannot reach.
+    unreachable: Vec<String>,
     /// The milliseconds since each node last called or answered the sender.
     heard_ms: BTreeMap<String, u64>,
 }
@@ -83,7 +83,7 @@ impl Responder for Poller {
         let unreachable = self.monitor.peers().unreachable();
         let heard_ms = lock(&self.reachability).heard_ms(clock::monotonic_ms());
         let report = Report {
-            unreachable: Some(unreachable),
+            unreachable,
             heard_ms,
             unix_ms: now().unix_ms,
             logins: self

@@ -25,8 +25,6 @@ pub(super) enum Fault {
     Unreachable(String),
     /// The process that answered has another token or cluster id.
     Foreign(String),
-    /// The member's release has no polls.
-    Unsupported,
 }
 
 impl Fault {
@@ -36,7 +34,6 @@ impl Fault {
         };
         let message = status.message().to_owned();
         match status.code() {
-            Code::Unimplemented => Self::Unsupported,
             Code::Unauthenticated => Self::Foreign(message),
             // Every release words the refusal like this, and uses its code for unknown members too.
             Code::PermissionDenied if message.contains("belongs to cluster") => {
@@ -195,7 +192,7 @@ impl Reachability {
                         format!("{node} is running, but cannot be reached at {address}: {cause}");
                     faults.unreachable.insert(node.clone(), phrase);
                 }
-                Fault::Unreachable(_) | Fault::Unsupported => {}
+                Fault::Unreachable(_) => {}
             }
         }
         self.0

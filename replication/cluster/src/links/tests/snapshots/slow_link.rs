@@ -1,9 +1,6 @@
 //! Snapshots of one large file over a link that is slow or breaks.
 
-use tonic::Request;
-
 use super::*;
-use crate::token::sign;
 
 const NAME: &str = "000001.sst";
 
@@ -98,39 +95,5 @@ async fn a_partial_file_that_has_shrunk_is_not_resumed() {
     let fetched = pair.fetch().await;
     assert!(matches!(fetched, Err(SnapshotError::Staging { .. })));
     pair.fetch().await.unwrap();
-    assert_holds(pair.staging.path(), &pair.files);
-}
-
-/// A master of release 0.1.0 treats every request as if its offset were 0.
-#[tokio::test]
-async fn a_master_that_ignores_the_offset_still_completes_the_file() {
-    let pair = Pair::with_file_of(12 << 20);
-    pair.break_off().await;
-    let _wire = pair.wire().await;
-    let shared = &pair.replica.links.shared;
-    let staged = shared.state().staged.clone().unwrap();
-    let resume = staged.to_wire();
-    assert!(resume.offset > 0);
-    let request = wire::SnapshotRequest {
-        sender: Some(shared.config.sender()),
-        epoch: 3,
-        resume: Some(wire::Resume {
-            offset: 0,
-            ..resume
-        }),
-    };
-    let mut client = peer::snapshot_client(shared, &pair.master.id)
-        .await
-        .unwrap();
-    let response = client.snapshot(sign(&shared.token, Request::new(request)));
-    let mut chunks = response.await.unwrap().into_inner();
-    assert!(chunks.message().await.unwrap().unwrap().manifest.is_some());
-    let mut transfer = crate::snapshot::Transfer::new(shared, staged)
-        .await
-        .unwrap();
-    while let Some(chunk) = chunks.message().await.unwrap() {
-        transfer.write(chunk).await.unwrap();
-    }
-    transfer.finish().await.unwrap();
     assert_holds(pair.staging.path(), &pair.files);
 }
