@@ -157,8 +157,6 @@ pub struct Config {
     pub web_origins: Vec<String>,
     /// The receivers to which WS-Notification may push.
     pub push_targets: Vec<PushTarget>,
-    /// The users file alone, as in release 0.1.0. The broker uses `authentication`.
-    pub logins: Option<Logins>,
     pub authentication: Authentication,
     /// The definitions for a store that has none.
     pub definitions_file: Option<PathBuf>,
@@ -266,15 +264,6 @@ pub struct ClientPort {
     pub protocols: ProtocolOptions,
     /// Set if the connector accepts clients through a proxy.
     pub proxy: Option<ProxyProtocol>,
-}
-
-/// Who may connect.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Logins {
-    /// A name and the hash of a password in each line.
-    pub users_file: PathBuf,
-    /// And whoever gives neither a name nor a password.
-    pub anonymous: bool,
 }
 
 /// The server certificate and client authentication of the TLS ports. The files are PEM, unless `stores` says otherwise.

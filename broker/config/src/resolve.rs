@@ -145,7 +145,6 @@ impl Resolver {
             update_cluster_clients: *self.keys.update_cluster_clients.get_or_insert(is_told),
             tls,
             web_origins,
-            logins: self.logins(),
             authentication,
             definitions_file: self.keys.definitions_file.clone(),
             admin_token_login: *self.keys.admin_token_login.get_or_insert(true),

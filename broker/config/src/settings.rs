@@ -84,7 +84,6 @@ impl Config {
             .filter(is_changed)
             .partition(|key| is_reloadable(key));
         let mut config = Self {
-            logins: new.logins,
             authentication: new.authentication,
             policies: new.policies,
             permissions: new.permissions,

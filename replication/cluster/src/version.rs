@@ -18,8 +18,8 @@ const PEER_FORMAT_MIN: u32 = 8;
 
 /// Whether a node that advertises this keyspace format, or none, cannot share a cluster or a store with this build.
 #[must_use]
-pub fn is_too_old(keyspace_format: Option<u32>) -> bool {
-    keyspace_format.is_none_or(|format| format < PEER_FORMAT_MIN)
+pub const fn is_too_old(keyspace_format: Option<u32>) -> bool {
+    !matches!(keyspace_format, Some(PEER_FORMAT_MIN..))
 }
 
 /// The names of the running nodes that are [too old](is_too_old) for this node to start beside them.

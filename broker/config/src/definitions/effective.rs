@@ -196,7 +196,6 @@ impl Config {
         let quotas =
             |table: &quota::Table, origin: &Origin| table.resolve(origin).map(|it| vec![it]);
         let mut config = Self {
-            logins: None,
             authentication: definitions.authentication(&self.authentication),
             permissions: Permissions::new(
                 definitions.rules(&PERMISSION, permission::Table::rules)?,

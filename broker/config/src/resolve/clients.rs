@@ -7,7 +7,7 @@ use crate::clients::ClientAuth;
 use crate::connector::ClientConnector;
 use crate::endpoint::{Endpoint, List};
 use crate::refusal::Refusal;
-use crate::{ClientPort, KeyStores, Language, Limits, Listen, Logins, Tls, TlsClients};
+use crate::{ClientPort, KeyStores, Language, Limits, Listen, Tls, TlsClients};
 
 impl Language {
     /// What its connectors are called outside.
@@ -297,13 +297,6 @@ impl Resolver {
                 are_needed: auth == ClientAuth::Need,
             })),
         }
-    }
-
-    pub(super) fn logins(&self) -> Option<Logins> {
-        Some(Logins {
-            users_file: self.keys.users_file.clone()?,
-            anonymous: self.keys.anonymous_access == Some(true),
-        })
     }
 
     pub(super) fn web_origins(&self, ports: &[ClientPort]) -> Result<Vec<String>, Refusal> {

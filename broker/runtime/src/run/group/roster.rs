@@ -4,10 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use replicamq_cluster::{AccessDigest, MemberInfo, is_too_old};
 use replicamq_config::{Config, MemberRole};
-use replicamq_core::KEYSPACE_FORMAT;
+use replicamq_core::{KEYSPACE_FORMAT, KEYSPACE_FORMAT_MIN};
 use replicamq_quorum::NodeId;
 use replicamq_storage::Roster;
 use serde::{Deserialize, Serialize};
+
+// The cluster crate cannot import the format that every master writes.
+const _: () =
+    assert!(is_too_old(Some(KEYSPACE_FORMAT_MIN - 1)) && !is_too_old(Some(KEYSPACE_FORMAT_MIN)));
 
 /// Stored as JSON. Unknown fields are ignored, so that releases can add some.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
