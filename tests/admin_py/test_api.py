@@ -214,6 +214,14 @@ def test_a_body_sent_over_rest_is_stored_intact(api, name, form, text):
     assert api.texts(name) == [text]
 
 
+def test_a_rest_form_is_decoded_by_its_charset(api, name):
+    for charset, status in [("windows-1251", 200), ('"KOI8-R"', 200), ("UTF-8", 400), ("ebcdic", 400)]:
+        headers = {"Content-Type": f"{FORM['Content-Type']}; charset={charset}"}
+        response = api.node.request("POST", f"/api/message?destination=/queue/{name}", "body=%E4%E0", headers)
+        assert response.status == status, response.text
+    assert api.texts(name) == ["да", "ДЮ"]
+
+
 @pytest.mark.parametrize("prefix", ["/queue/", "queue://"])
 def test_the_console_sends_to_a_prefixed_name(api, name, prefix):
     form = urlencode({"kind": "topic", "name": prefix + name, "format": "text", "text": "typed"})

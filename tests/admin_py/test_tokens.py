@@ -283,7 +283,7 @@ def test_cached_keys_survive_an_outage_and_reloads(start_broker, issuer):
 
 def test_a_key_file_is_read_again(start_broker, issuer, tmp_path):
     file, key = tmp_path / "keys.json", new_key()
-    file.write_text(key_set(*issuer.keys))
+    file.write_text(key_set(*issuer.keys), encoding="utf-8-sig")
     node = start_broker(COMMON + issuer.table(keys_file=file, keys_refresh="1s"))
     assert log_in(node, None, issuer.token()) == "corp:ann"
     file.write_text(key_set(key))

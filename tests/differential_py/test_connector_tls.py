@@ -187,7 +187,7 @@ def test_a_changed_revocation_list_applies_unless_it_is_invalid(broker, stores):
     path = shutil.copy(stores / "own/empty.crl", broker.conf / "crl")
     serve(broker, stores, "needClientAuth=true", crlPath=path)
     assert log_in(broker, stores, "own/orders")
-    shutil.copy(stores / "own/orders.crl", path)
+    path.write_text((stores / "own/orders.crl").read_text(), encoding="utf-8-sig")
     until("the certificate is refused", lambda: not log_in(broker, stores, "own/orders"))
     path.write_text("truncated")
 

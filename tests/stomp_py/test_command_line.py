@@ -164,7 +164,11 @@ def test_stdin_lines_of_a_windows_file(broker: Broker, connect: Callable[..., Cl
 
 @pytest.mark.parametrize(
     ("stdin", "warning", "count"),
-    [(b"a\n\n \n", "line 2 of stdin is blank", 3), (b"a\rb\r", "line 1 of stdin contains a carriage return", 1)],
+    [
+        (b"a\n\n \n", "line 2 of stdin is blank", 3),
+        (b"a\rb\r", "line 1 of stdin contains a carriage return", 1),
+        ("one\r\ncafé\r\nthé\r\n".encode("cp1252"), "line 2 of stdin is not valid UTF-8", 3),
+    ],
 )
 def test_doubtful_lines_are_sent_with_one_warning(broker: Broker, stdin: bytes, warning: str, count: int) -> None:
     first, last = broker.run("send", "lines", "--stdin-lines", stdin=stdin)[1].splitlines()
@@ -186,6 +190,12 @@ def test_a_password_file_from_windows_gives_a_working_login(stopped: Broker) -> 
     stopped.start("--users-file", "users")
     stopped.run("send", "orders", "x", "--login", "shop", "--passcode", "secret")
     assert "login denied" in stopped.run("send", "orders", "x", "--login", "shop", "--passcode", "other", code=1)[1]
+
+
+def test_spaces_around_a_password_in_utf_16_get_a_warning() -> None:
+    command = [str(binary()), "hash-password", "shop"]
+    hashed = subprocess.run(command, input="secret \r\n".encode("utf-16"), capture_output=True, check=True)
+    assert b"spaces around the password" in hashed.stderr
 
 
 def test_browse_reports_a_missing_queue_and_does_not_create_it(broker: Broker) -> None:

@@ -8,7 +8,6 @@ mod configurer;
 mod connectors;
 mod database;
 mod document;
-mod encoding;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz;
 mod load;

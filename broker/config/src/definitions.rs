@@ -18,7 +18,6 @@ pub use diff::Difference;
 pub use edit::EditError;
 pub use entry::Entry;
 pub use kinds::{DEFINITION_KINDS, DefinitionKind};
-pub use parse::decode_definitions;
 
 use crate::{ListedPassword, Secret};
 use entry::Fields;

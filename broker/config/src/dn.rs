@@ -7,6 +7,10 @@ use std::fmt;
 use std::iter::Peekable;
 use std::str::{Chars, FromStr};
 
+use encoding_rs::UTF_16BE;
+
+use crate::text::{Charset, decode_latin1};
+
 const COMMON_NAME: &str = "CN";
 
 /// Each attribute type's OID and keywords. The first keyword is the one that Java prints.
@@ -187,9 +191,11 @@ fn encoded_value(digits: &str) -> Result<String, String> {
         // UTF8String, NumericString, PrintableString, IA5String
         0x0c | 0x12 | 0x13 | 0x16 => String::from_utf8(content.to_vec()).map_err(|_| invalid()),
         // TeletexString, which Java reads as ISO 8859-1
-        0x14 => Ok(content.iter().copied().map(char::from).collect()),
+        0x14 => Ok(decode_latin1(content)),
         // BMPString
-        0x1e => crate::text::decode_utf16(content, u16::from_be_bytes).ok_or_else(invalid),
+        0x1e => Charset::Other(UTF_16BE)
+            .decode(content.to_vec())
+            .ok_or_else(invalid),
         _ => Ok(format!("#{}", digits.to_ascii_lowercase())),
     }
 }

@@ -17,9 +17,9 @@ use super::permission::{self, PERMISSION};
 use super::policy::{ACTIVEMQ_NAMES, POLICY, SETTINGS};
 use super::quota::{self, QUOTA};
 use super::refusal::Refusal;
-use super::text::{BOM, TextError, decode_text, read_bytes};
+use super::text::{BOM, TextError, comments, decode_text, read_bytes};
 use super::user_table::{self, USER};
-use super::value::{SECRET_EMPTY, closest};
+use super::value::{closest, is_secret_problem};
 
 /// No configuration is longer; a wrong path may be a huge file.
 const FILE_BYTES_MAX: u64 = 1 << 20;
@@ -58,7 +58,7 @@ pub(super) fn read_for(
     if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(unreadable(TextError::TooLarge(FILE_BYTES_MAX)));
     }
-    let text = decode_text(bytes).map_err(unreadable)?;
+    let text = decode_text(&bytes, comments::toml).map_err(unreadable)?;
     if let Purpose::Serve {
         given, warnings, ..
     } = purpose
@@ -71,6 +71,7 @@ pub(super) fn read_for(
 }
 
 pub(super) fn parse(text: &str, path: &Path, origins: &mut Origins) -> Result<Keys, Refusal> {
+    // An application may embed the content of a file with `include_str!`.
     let text = text.trim_start_matches(BOM);
     if text.trim_start().starts_with('<') {
         let problem = "this text is XML, but TOML is expected".to_owned();
@@ -95,7 +96,7 @@ pub(super) fn parse_located(
     let place = |span: Range<usize>| locate(lines.at(span));
     let broken = |error: &toml::de::Error| {
         let line = Line::at(text, error.span().unwrap_or(0..0));
-        let problem = if line.is_secret() && error.message() != SECRET_EMPTY {
+        let problem = if line.is_secret() && !is_secret_problem(error.message()) {
             "invalid secret: it must be a quoted string, after `=`".to_owned()
         } else {
             in_words(error.message())

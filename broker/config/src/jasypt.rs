@@ -61,19 +61,27 @@ pub struct Jasypt {
 }
 
 impl Jasypt {
-    /// The Base64 text inside `ENC(…)`, or `None` if the value is not encrypted.
+    /// The text inside `ENC(…)`, or `None` if the value is not encrypted.
     pub fn ciphertext(value: &str) -> Option<&str> {
         trim_text(value).strip_prefix("ENC(")?.strip_suffix(')')
     }
 
     /// `None` if the text is malformed, or was encrypted with another password or algorithm.
     pub fn decrypt(&self, ciphertext: &str) -> Option<String> {
-        let bytes = BASE64_STANDARD.decode(ciphertext.trim()).ok()?;
+        self.decrypt_bytes(&BASE64_STANDARD.decode(ciphertext.trim()).ok()?)
+    }
+
+    /// Like [`Self::decrypt`], for an encryptor with `stringOutputType="hexadecimal"`.
+    pub(crate) fn decrypt_hexadecimal(&self, ciphertext: &str) -> Option<String> {
+        self.decrypt_bytes(&hex::decode(ciphertext.trim()).ok()?)
+    }
+
+    fn decrypt_bytes(&self, bytes: &[u8]) -> Option<String> {
         let plain = match self.algorithm {
-            Algorithm::Md5Des => self.des(&bytes),
-            Algorithm::Sha1TripleDes => self.triple_des(&bytes),
-            Algorithm::Sha256Aes(length) => self.aes(&bytes, length, pbkdf2_hmac::<Sha256>),
-            Algorithm::Sha512Aes(length) => self.aes(&bytes, length, pbkdf2_hmac::<Sha512>),
+            Algorithm::Md5Des => self.des(bytes),
+            Algorithm::Sha1TripleDes => self.triple_des(bytes),
+            Algorithm::Sha256Aes(length) => self.aes(bytes, length, pbkdf2_hmac::<Sha256>),
+            Algorithm::Sha512Aes(length) => self.aes(bytes, length, pbkdf2_hmac::<Sha512>),
         };
         // The formats have no checksum. One wrong password in 256 yields valid padding, but hardly ever text.
         let text = String::from_utf8(plain?).ok();

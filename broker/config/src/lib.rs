@@ -76,7 +76,7 @@ pub use connector::{ProtocolOptions, names::NameSet, overrides::Overrides};
 pub use core_limits::{CoreInputs, core_limits};
 pub use definitions::{
     DEFINITION_KINDS, DEFINITIONS_BYTES_MAX, DefinedUser, DefinitionKind, Definitions, Difference,
-    EditError, Entry, UserKind, decode_definitions,
+    EditError, Entry, UserKind,
 };
 pub use dn::Dn;
 pub use embedded::Embedded;
@@ -106,8 +106,9 @@ pub use site::{SITE_PORT, Site, SiteAddress, SiteName, SiteRole};
 pub use sql::{Database, DatabaseTls, DatabaseTlsMode, Dialect, Sql, SqlUrl, TablePrefix};
 pub use store::StoreKind;
 pub use text::{
-    BOM, TextError, decode_text, has_utf16_bom, is_utf16, read_java_text, read_latin1, read_text,
-    split_option, text_lines, trim_text, utf8_or_latin1,
+    BOM, Charset, Property, TextError, comments, declared_xml_encoding, decode_latin1,
+    decode_properties, decode_text, has_utf16_bom, is_quoted, parse_properties, read_bytes,
+    read_text, read_text_with_bom, split_option, text_lines, trim_text, utf8_or_latin1,
 };
 pub use tls_version::TlsVersion;
 pub use url_password::hide_url_passwords;

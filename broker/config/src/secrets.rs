@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use super::text::{read_text, trim_text};
+use super::text::{TextError, comments, read_text, read_text_with_bom, trim_text};
 use super::value::Secret;
 
 /// A password may be a JWT.
@@ -12,8 +12,8 @@ const HINT: &str = "the file must contain the secret on one line and be readable
 /// A problem and its remedy.
 pub(super) type SecretError = (String, &'static str);
 
-fn read(path: &Path) -> Result<String, SecretError> {
-    read_text(path, SECRET_BYTES_MAX).map_err(|error| (error.to_string(), error.hint_or(HINT)))
+fn unreadable(error: &TextError) -> SecretError {
+    (error.to_string(), error.hint_or(HINT))
 }
 
 fn trimmed(text: &str) -> Result<Secret, SecretError> {
@@ -25,15 +25,16 @@ fn trimmed(text: &str) -> Result<Secret, SecretError> {
 
 /// Reads a token, without surrounding whitespace and byte order marks.
 pub(super) fn read_token(path: &Path) -> Result<Secret, SecretError> {
-    trimmed(&read(path)?)
+    trimmed(&read_text(path, SECRET_BYTES_MAX, comments::none).map_err(|error| unreadable(&error))?)
 }
 
 /// Reads a ZooKeeper password, with a warning if it starts or ends with invisible characters.
 ///
-/// Release 0.1.0 took spaces and a byte order mark on the password's line as part of it. Existing znodes are protected
-/// by that exact password, so trimming it would lock the node out. Files that 0.1.0 rejected are trimmed.
+/// Spaces and a byte order mark on the password's line are part of it. Existing znodes are protected by that exact
+/// password, so trimming it would lock the node out. A file with further lines is trimmed.
 pub(super) fn read_password(path: &Path) -> Result<(Secret, Option<String>), SecretError> {
-    let text = read(path)?;
+    let text = read_text_with_bom(path, SECRET_BYTES_MAX, comments::none);
+    let text = text.map_err(|error| unreadable(&error))?;
     let line = text.trim_end_matches(['\r', '\n']);
     let Ok(password) = line.parse() else {
         return Ok((trimmed(&text)?, None));

@@ -1,23 +1,46 @@
 //! Reads the text files that users write, and names the cause when an editor saved one in an unusable form.
 //!
-//! Error messages never quote the file's content, because it may be a secret.
+//! A file is UTF-8 unless a byte order mark or its format's own declaration says otherwise. Bytes that do not decode are
+//! ignored in a comment, and refused elsewhere. Error messages never quote the file's content, because it may be a secret.
+
+mod charset;
+pub mod comments;
+mod properties;
+#[cfg(test)]
+mod tests;
 
 use std::fmt;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+use encoding_rs::{Encoding, UTF_8};
+
+pub use self::charset::{Charset, declared_xml_encoding, decode_latin1, utf8_or_latin1};
+use self::comments::Comments;
+pub use self::properties::{Property, decode_properties, is_quoted, parse_properties};
+
 /// The byte order mark, which Windows editors put at the start of a UTF-8 file.
 pub const BOM: &str = "\u{feff}";
 
-/// Why a file cannot be used as text.
+/// Why a file cannot be used as text. Lines are counted from 1.
 #[derive(Debug)]
 pub enum TextError {
     Unreadable(io::Error),
     TooLarge(u64),
-    Utf16,
-    /// With the number of the first invalid line.
-    NotUtf8(usize),
+    /// With the label in an XML declaration.
+    UnknownEncoding(String),
+    Undecodable {
+        line: usize,
+        encoding: &'static str,
+    },
+    Nul {
+        line: usize,
+    },
+    /// In a Java properties file.
+    InvalidEscape {
+        line: usize,
+    },
 }
 
 impl fmt::Display for TextError {
@@ -25,62 +48,51 @@ impl fmt::Display for TextError {
         match self {
             Self::Unreadable(error) => error.fmt(f),
             Self::TooLarge(limit) => write!(f, "the file is larger than {limit} bytes"),
-            Self::Utf16 => f.write_str("the text is encoded as UTF-16"),
-            Self::NotUtf8(line) => write!(f, "line {line} is not valid UTF-8"),
+            Self::UnknownEncoding(label) => write!(f, "the encoding {label:?} is unknown"),
+            Self::Undecodable { line, encoding } => {
+                write!(f, "line {line} is not valid {encoding}")
+            }
+            Self::Nul { line } => write!(
+                f,
+                "line {line} has a NUL character, as in a binary file or in UTF-16 without a byte order mark"
+            ),
+            Self::InvalidEscape { line } => write!(f, "line {line} has an invalid \\u escape"),
         }
     }
 }
+
+impl std::error::Error for TextError {}
 
 impl TextError {
-    /// The remedy for an encoding error; `otherwise` for all other errors.
-    pub fn hint_or(&self, otherwise: &'static str) -> &'static str {
+    /// The remedy for a fault in the content. `None` if the file could not be read.
+    fn hint(&self) -> Option<&'static str> {
         match self {
-            Self::Utf16 | Self::NotUtf8(_) => "save it as UTF-8",
-            Self::Unreadable(_) | Self::TooLarge(_) => otherwise,
+            Self::UnknownEncoding(_) | Self::Undecodable { .. } | Self::Nul { .. } => {
+                Some("save it as UTF-8")
+            }
+            Self::InvalidEscape { .. } => {
+                Some("write a backslash as \\\\, and other characters as they are in UTF-8")
+            }
+            Self::Unreadable(_) | Self::TooLarge(_) => None,
+        }
+    }
+
+    /// The remedy for a fault in the content; `otherwise` for all other errors.
+    pub fn hint_or(&self, otherwise: &'static str) -> &'static str {
+        self.hint().unwrap_or(otherwise)
+    }
+
+    /// The problem, followed by the remedy for a fault in the content.
+    pub fn with_hint(&self) -> String {
+        match self.hint() {
+            Some(hint) => format!("{self}; {hint}"),
+            None => self.to_string(),
         }
     }
 }
 
-/// Reads a UTF-8 file of at most `bytes_max` bytes. A byte order mark is kept.
-pub fn read_text(path: &Path, bytes_max: u64) -> Result<String, TextError> {
-    decode_text(read_bytes(path, bytes_max)?)
-}
-
-/// Reads a Java properties file: UTF-8, UTF-16 with a byte order mark, or else ISO 8859-1. Byte order marks are removed.
-pub fn read_java_text(path: &Path, bytes_max: u64) -> Result<String, TextError> {
-    let bytes = read_bytes(path, bytes_max)?;
-    let text = match bytes.as_slice() {
-        [0xff, 0xfe, rest @ ..] => decode_utf16(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => decode_utf16(rest, u16::from_be_bytes),
-        _ if is_utf16(&bytes) => None,
-        _ => Some(utf8_or_latin1(&bytes)),
-    };
-    Ok(text.ok_or(TextError::Utf16)?.replace(BOM, ""))
-}
-
-/// Reads a file as ISO 8859-1, like Java's `Properties.load`.
-pub fn read_latin1(path: &Path, bytes_max: u64) -> Result<String, TextError> {
-    Ok(read_bytes(path, bytes_max)?
-        .into_iter()
-        .map(char::from)
-        .collect())
-}
-
-/// Decodes UTF-8, or ISO 8859-1 if the bytes are not UTF-8.
-pub fn utf8_or_latin1(bytes: &[u8]) -> String {
-    let latin1 = |_| bytes.iter().copied().map(char::from).collect();
-    str::from_utf8(bytes).map_or_else(latin1, str::to_owned)
-}
-
-pub(super) fn decode_utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Option<String> {
-    let (pairs, []) = bytes.as_chunks() else {
-        return None;
-    };
-    let characters = char::decode_utf16(pairs.iter().copied().map(unit));
-    characters.map(Result::ok).collect()
-}
-
-pub(super) fn read_bytes(path: &Path, bytes_max: u64) -> Result<Vec<u8>, TextError> {
+/// Reads a file of at most `bytes_max` bytes.
+pub fn read_bytes(path: &Path, bytes_max: u64) -> Result<Vec<u8>, TextError> {
     let mut bytes = Vec::new();
     File::open(path)
         .and_then(|file| file.take(bytes_max + 1).read_to_end(&mut bytes))
@@ -91,29 +103,69 @@ pub(super) fn read_bytes(path: &Path, bytes_max: u64) -> Result<Vec<u8>, TextErr
     Ok(bytes)
 }
 
-/// Checks that `bytes` are UTF-8 text.
-pub fn decode_text(bytes: Vec<u8>) -> Result<String, TextError> {
-    if is_utf16(&bytes) {
-        return Err(TextError::Utf16);
+/// Reads a file of at most `bytes_max` bytes with [`decode_text`].
+pub fn read_text(path: &Path, bytes_max: u64, comments: Comments) -> Result<String, TextError> {
+    decode_text(&read_bytes(path, bytes_max)?, comments)
+}
+
+/// Like [`read_text`], but keeps the byte order marks of UTF-8. They are part of a ZooKeeper password, and they pad the
+/// first name in a users file.
+pub fn read_text_with_bom(
+    path: &Path,
+    bytes_max: u64,
+    comments: Comments,
+) -> Result<String, TextError> {
+    let bytes = read_bytes(path, bytes_max)?;
+    let (starts, _) = bytes.as_chunks::<{ BOM.len() }>();
+    let marks = starts.iter().take_while(|it| *it == BOM.as_bytes()).count();
+    Ok(BOM.repeat(marks) + &decode_text(&bytes, comments)?)
+}
+
+/// Decodes UTF-8, or UTF-16 with a byte order mark, and removes the mark. Undecodable bytes in a comment become U+FFFD.
+pub fn decode_text(bytes: &[u8], comments: Comments) -> Result<String, TextError> {
+    decode(bytes, UTF_8, comments)
+}
+
+/// Like [`decode_text`], but follows the XML declaration. The result has LF line ends.
+pub(crate) fn decode_xml(bytes: &[u8]) -> Result<String, TextError> {
+    let label = declared_xml_encoding(bytes).unwrap_or(UTF_8.name());
+    let encoding = Encoding::for_label_no_replacement(label.as_bytes())
+        .ok_or_else(|| TextError::UnknownEncoding(label.to_owned()))?;
+    let text = decode(bytes, encoding, comments::xml)?;
+    Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
+}
+
+fn decode(
+    bytes: &[u8],
+    declared: &'static Encoding,
+    comments: Comments,
+) -> Result<String, TextError> {
+    let (text, encoding, has_errors) = declared.decode(bytes);
+    // A tool that adds a byte order mark does not always look for an existing one.
+    let text = text.trim_start_matches(BOM);
+    let is_fault = |c| c == '\0' || has_errors && c == char::REPLACEMENT_CHARACTER;
+    if text.contains(is_fault) {
+        let comments = comments(text);
+        let is_in_comment = |at: usize| {
+            let next = comments.partition_point(|comment| comment.end <= at);
+            comments.get(next).is_some_and(|it| it.contains(&at))
+        };
+        let mut faults = text.match_indices(is_fault);
+        if let Some((at, fault)) = faults.find(|(at, _)| !is_in_comment(*at)) {
+            let line = text_lines(&text[..at + fault.len()]).count();
+            let encoding = encoding.name();
+            return Err(match fault {
+                "\0" => TextError::Nul { line },
+                _ => TextError::Undecodable { line, encoding },
+            });
+        }
     }
-    String::from_utf8(bytes).map_err(|error| {
-        let valid = &error.as_bytes()[..error.utf8_error().valid_up_to()];
-        TextError::NotUtf8(valid.split(|byte| *byte == b'\n').count())
-    })
+    Ok(text.to_owned())
 }
 
 /// Whether `bytes` start with the byte order mark of UTF-16.
 pub fn has_utf16_bom(bytes: &[u8]) -> bool {
-    matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..])
-}
-
-/// Also recognizes UTF-16 without a byte order mark, if it starts with two Latin characters.
-pub fn is_utf16(bytes: &[u8]) -> bool {
-    has_utf16_bom(bytes)
-        || matches!(
-            bytes,
-            [1..=255, 0, 1..=255, 0, ..] | [0, 1..=255, 0, 1..=255, ..]
-        )
+    Encoding::for_bom(bytes).is_some_and(|(encoding, _)| encoding != UTF_8)
 }
 
 /// Removes whitespace and byte order marks from both ends.

@@ -158,20 +158,25 @@ fn an_error_about_cr_line_ends_does_not_show_the_rest_of_the_file() {
 }
 
 #[test]
-fn other_encodings_are_named() {
-    let gbk = load(b"weight = 1\n# \xd6\xd0\xce\xc4\n").unwrap_err();
+fn another_encoding_is_decoded_or_named() {
+    let commented = [CLUSTER.as_bytes(), b"weight = 7 # \xd6\xd0\xce\xc4\n"].concat();
+    assert_eq!(load(commented).unwrap().config.cluster.unwrap().weight, 7);
+    let gbk = load(b"# \xd6\xd0\nnode = \"\xd6\xd0\xce\xc4\"\n").unwrap_err();
     assert!(
         gbk.ends_with("line 2 is not valid UTF-8\n  hint: save it as UTF-8"),
         "{gbk}"
     );
-    for text in ["\u{feff}weight = 1", "weight = 1"] {
-        for order in [u16::to_le_bytes, u16::to_be_bytes] {
-            let error = load(text.encode_utf16().flat_map(order).collect::<Vec<u8>>()).unwrap_err();
-            assert!(
-                error.ends_with("UTF-16\n  hint: save it as UTF-8"),
-                "{error}"
-            );
-        }
+    for order in [u16::to_le_bytes, u16::to_be_bytes] {
+        let utf16 = |bom: &str| {
+            let text = format!("{bom}{CLUSTER}weight = 7");
+            load(text.encode_utf16().flat_map(order).collect::<Vec<u8>>())
+        };
+        assert_eq!(utf16("\u{feff}").unwrap().config.cluster.unwrap().weight, 7);
+        let error = utf16("").unwrap_err();
+        assert!(
+            error.contains("UTF-16 without a byte order mark"),
+            "{error}"
+        );
     }
 }
 
@@ -209,7 +214,7 @@ fn a_token_file_is_trimmed() {
 }
 
 #[test]
-fn a_zookeeper_password_that_the_first_release_accepted_is_unchanged() {
+fn a_zookeeper_password_on_one_line_is_not_trimmed() {
     for (content, password, warnings) in [
         ("a b\r\n", "a b", 0),
         ("\n\u{feff}a b \n \n", "a b", 0),

@@ -34,7 +34,7 @@ impl std::fmt::Debug for User {
 }
 
 impl User {
-    /// Without a line end. A user without groups gets the form that release 0.1.0 reads.
+    /// Without a line end.
     pub fn line(&self) -> String {
         let Self { name, hash, groups } = self;
         if groups.is_empty() {
@@ -84,7 +84,7 @@ pub fn parse(
     is_hash: impl Fn(&str) -> bool,
 ) -> Result<BTreeMap<String, User>, LineError> {
     let mut exact = BTreeMap::new();
-    // Release 0.1.0 accepted a padded name beside the same name without padding, and only the latter could log in.
+    // A file may have a padded name beside the same name without padding. The latter is the user.
     let mut padded = BTreeMap::new();
     for (written, number) in text_lines(text).zip(1..) {
         let (name, rest) = match split(written) {

@@ -437,7 +437,13 @@ impl Secret {
     }
 }
 
-pub(super) const SECRET_EMPTY: &str = "the secret is empty: set a value, or leave the key out";
+const SECRET_EMPTY: &str = "the secret is empty: set a value, or leave the key out";
+const SECRET_CONTROL: &str = "a secret must not contain control characters";
+
+/// Whether this is an error of parsing a [`Secret`], which does not quote the secret.
+pub(super) fn is_secret_problem(message: &str) -> bool {
+    message == SECRET_EMPTY || message.starts_with(SECRET_CONTROL)
+}
 
 impl FromStr for Secret {
     type Err = String;
@@ -446,10 +452,16 @@ impl FromStr for Secret {
         if text.is_empty() {
             return Err(SECRET_EMPTY.to_owned());
         }
-        if text.chars().any(char::is_control) {
-            return Err(
-                "a secret must not contain control characters such as line breaks".to_owned(),
-            );
+        if let Some(control) = text.chars().find(|c| c.is_control()) {
+            let name = match control {
+                '\t' => "a tab",
+                '\n' | '\r' => "a line break",
+                _ => "one",
+            };
+            return Err(format!(
+                "{SECRET_CONTROL}, but it has {name} (U+{:04X}); in a properties file or a quoted string, write a backslash as \\\\",
+                u32::from(control)
+            ));
         }
         Ok(Self(text.to_owned()))
     }

@@ -9,7 +9,7 @@ use argon2::{Argon2, Params, PasswordHasher};
 use clap::Args;
 
 use replicamq_config::users::{User, parse_groups};
-use replicamq_config::{BOM, decode_text};
+use replicamq_config::{comments, decode_text, has_utf16_bom};
 use replicamq_tools::terminal::{self, Output};
 
 /// No password is longer.
@@ -86,7 +86,16 @@ fn password() -> anyhow::Result<String> {
     let mut line = Vec::new();
     let mut input = input.lock().take(PASSWORD_BYTES_MAX);
     input.read_until(b'\n', &mut line)?;
-    let line = decode_text(line).map_err(|error| anyhow!("{error}: save it as UTF-8"))?;
-    let line = line.trim_start_matches(BOM);
-    Ok(line.trim_end_matches(['\r', '\n']).to_owned())
+    if has_utf16_bom(&line) {
+        // In UTF-16, this byte need not be the end of a line or even of a character.
+        input.read_to_end(&mut line)?;
+    }
+    let text = decode_text(&line, comments::none);
+    let text = text.map_err(|error| anyhow!("stdin: {}", error.with_hint()))?;
+    let line = text.lines().next().unwrap_or_default();
+    let line = line.trim_end_matches('\r');
+    if line.trim() != line {
+        terminal::remark("warning: the spaces around the password on stdin count as part of it");
+    }
+    Ok(line.to_owned())
 }

@@ -13,8 +13,9 @@ use clap::{Args, Subcommand};
 use password_auth::is_hash_obsolete;
 use rustix::process::geteuid;
 
+use replicamq_config::comments::{self, Comments};
 use replicamq_config::users::{self, FILE_BYTES_MAX, User};
-use replicamq_config::{self as config, ListedUser, read_text};
+use replicamq_config::{self as config, ListedUser, read_text_with_bom};
 use replicamq_tools::definitions::users::{Memberships, Users};
 use replicamq_tools::status::{AskError, NodeArgs};
 use replicamq_tools::terminal;
@@ -269,7 +270,7 @@ impl Source {
             Self::Files { users_file, tables } => {
                 let (_, lines) = users_file
                     .as_deref()
-                    .map(read)
+                    .map(|path| read(path, comments::hash_lines))
                     .transpose()?
                     .unwrap_or_default();
                 let mut users = Memberships::new();
@@ -338,9 +339,9 @@ impl Source {
     }
 }
 
-fn read(path: &Path) -> anyhow::Result<(String, BTreeMap<String, User>)> {
+fn read(path: &Path, comments: Comments) -> anyhow::Result<(String, BTreeMap<String, User>)> {
     let failed = |problem: String, hint: &str| anyhow!("{}: {problem}; {hint}", path.display());
-    let text = read_text(path, FILE_BYTES_MAX).map_err(|error| {
+    let text = read_text_with_bom(path, FILE_BYTES_MAX, comments).map_err(|error| {
         failed(
             error.to_string(),
             error.hint_or("check the path and its permissions"),
@@ -381,7 +382,8 @@ fn edit(
     let directory = File::open(parent).with_context(cannot_write)?;
     directory.lock().with_context(cannot_write)?;
     let (text, mut users) = if path.exists() {
-        read(&path)?
+        // A comment that does not decode could not be written back.
+        read(&path, comments::none)?
     } else {
         Default::default()
     };

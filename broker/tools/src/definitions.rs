@@ -147,7 +147,7 @@ fn read(input: impl Read) -> anyhow::Result<String> {
         "it is larger than {}",
         crate::terminal::bytes(limit)
     );
-    config::decode_definitions(bytes).map_err(|error| anyhow!("{error}: save it as UTF-8"))
+    config::decode_text(&bytes, config::comments::toml).map_err(|error| anyhow!(error.with_hint()))
 }
 
 async fn history(common: &Common) -> anyhow::Result<()> {

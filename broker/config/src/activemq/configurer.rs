@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::output::{Output, boolean};
-use super::properties::parse_properties;
+use super::properties::property_values;
 use super::tree::{Attribute, Element, Node};
 
 pub(super) fn is_configurer_name(name: &str) -> bool {
@@ -67,13 +67,13 @@ const FROM_BEAN: &str = "properties from Java code are not available; set them w
 fn inline_properties(bean: &Element, out: &mut Output) -> BTreeMap<String, String> {
     let mut values = BTreeMap::new();
     if let Some(text) = bean.peek("properties") {
-        match parse_properties(&text.value) {
+        match property_values(&text.value) {
             // A reference to a bean, `#id`, reads as a comment.
             Ok(parsed) if parsed.is_empty() && text.text().starts_with('#') => {
                 out.unsupported(text, FROM_BEAN);
             }
             Ok(parsed) => values = parsed,
-            Err(line) => out.invalid(text, &format!("line {line} has an invalid \\u escape")),
+            Err(error) => out.invalid(text, &error.with_hint()),
         }
     }
     for inline in bean.all("properties").flat_map(|it| &it.children) {

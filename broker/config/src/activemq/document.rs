@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 
 use super::configurer::{self, is_configurer_name};
 use super::output::Output;
-use super::properties::{Properties, SYNTAXES_MAX, parse_properties};
+use super::properties::{Properties, SYNTAXES_MAX, property_values};
 use super::syntax::{DELIMITER_BYTES_MAX, Syntax};
 use super::tree::{Attribute, Element, Node, Source};
-use super::{Context, encoding, parse, security, spring};
+use super::{Context, parse, security, spring};
 use crate::refusal::Refusal;
-use crate::text::{read_bytes, read_java_text};
+use crate::text::{decode_properties, decode_xml, is_quoted, read_bytes};
 
 /// Of one file.
 pub(crate) const FILE_BYTES_MAX: u64 = 4 << 20;
@@ -46,7 +46,7 @@ impl Document {
             context: context.clone(),
             imported: vec![absolute.canonicalize().unwrap_or(absolute)],
         };
-        document.add(parse_bytes(bytes, path, out)?, out)?;
+        document.add(parse_bytes(bytes, path)?, out)?;
         let ids = document.beans.iter().enumerate();
         let ids = ids.filter_map(|(index, bean)| Some((bean.id.clone()?, index)));
         document.ids = ids.collect();
@@ -112,8 +112,8 @@ impl Document {
             return Err(Refusal::new(import.place.to_string(), problem));
         }
         self.imported.push(identity);
-        match self.read_with(&path, read_bytes) {
-            Ok(bytes) => return self.add(parse_bytes(&bytes, &path, out)?, out),
+        match self.read(&path) {
+            Ok(bytes) => return self.add(parse_bytes(&bytes, &path)?, out),
             // The console's configuration is optional: without it the console stays on the loopback interface.
             Err(cause) if is_jetty(&path) => out.missing_optional(import, &path, &cause),
             Err(cause) => out.missing(import, &path, &cause),
@@ -177,17 +177,21 @@ impl Document {
                     continue;
                 }
                 let path = self.resource(resource);
-                let parsed = self.read(&path).map(|text| parse_properties(&text));
-                match parsed {
+                let text = self.read_properties(&path, &source, out);
+                match text.map(|text| property_values(&text)) {
                     Ok(Ok(mut read)) => {
                         out.applied(&source, &format!("properties from {}", path.display()));
+                        for (name, _) in read.iter().filter(|(_, value)| is_quoted(value)) {
+                            let path = path.display();
+                            let problem = format!(
+                                "{path}: the quotes around the value of {name} count as part of it"
+                            );
+                            out.warning(&source, &problem);
+                        }
                         values.append(&mut read);
                     }
-                    Ok(Err(line)) => {
-                        let problem = format!(
-                            "line {line} of {} has an invalid \\u escape",
-                            path.display()
-                        );
+                    Ok(Err(error)) => {
+                        let problem = format!("{}: {}", path.display(), error.with_hint());
                         out.invalid(&source, &problem);
                     }
                     // A property that is needed and undefined is reported where it is used.
@@ -198,11 +202,8 @@ impl Document {
         configurer::properties(bean, values, out)
     }
 
-    fn read_with<T>(
-        &self,
-        path: &Path,
-        read: fn(&Path, u64) -> Result<T, crate::TextError>,
-    ) -> Result<T, String> {
+    /// Reads a file that the XML refers to. The error is the cause, for `Output::missing`.
+    pub(crate) fn read(&self, path: &Path) -> Result<Vec<u8>, String> {
         if !self.context.reads_files {
             return Err("files are not read".to_owned());
         }
@@ -210,18 +211,28 @@ impl Document {
         if path.metadata().is_ok_and(|metadata| !metadata.is_file()) {
             return Err("it is not a regular file".to_owned());
         }
-        read(path, FILE_BYTES_MAX).map_err(|error| error.to_string())
+        read_bytes(path, FILE_BYTES_MAX).map_err(|error| error.to_string())
     }
 
-    /// Reads a text file that the XML refers to. The error is the cause, for `Output::missing`.
-    pub(crate) fn read(&self, path: &Path) -> Result<String, String> {
-        self.read_with(path, read_java_text)
+    /// Reads the text of a Java properties file. A doubt about its encoding is reported on `user`.
+    pub(crate) fn read_properties(
+        &self,
+        path: &Path,
+        user: &Source,
+        out: &mut Output,
+    ) -> Result<String, String> {
+        let decoded = decode_properties(&self.read(path)?);
+        let (text, warning) = decoded.map_err(|error| error.with_hint())?;
+        if let Some(warning) = warning {
+            out.warning(user, &format!("{}: {warning}", path.display()));
+        }
+        Ok(text)
     }
 
     /// Reads an XML file that is not a Spring import, normalized and with placeholders replaced.
     pub(crate) fn read_xml(&self, path: &Path, out: &mut Output) -> Result<Element, String> {
-        let bytes = self.read_with(path, read_bytes)?;
-        let mut root = parse_bytes(&bytes, path, out).map_err(|error| error.to_string())?;
+        let bytes = self.read(path)?;
+        let mut root = parse_bytes(&bytes, path).map_err(|error| error.to_string())?;
         let mut budget = VALUES_BYTES_MAX;
         let done = substitute_all(&mut root, &self.properties, &mut budget, out);
         done.map(|()| root).map_err(|error| error.to_string())
@@ -331,16 +342,13 @@ impl Document {
     }
 }
 
-fn parse_bytes(bytes: &[u8], path: &Path, out: &mut Output) -> Result<Element, Refusal> {
-    let decoded = encoding::decode(bytes).map_err(|problem| {
-        Refusal::new(path.display().to_string(), problem)
+fn parse_bytes(bytes: &[u8], path: &Path) -> Result<Element, Refusal> {
+    let text = decode_xml(bytes).map_err(|error| {
+        Refusal::new(path.display().to_string(), error.to_string())
             .cure("save it as UTF-8, or name its encoding in the <?xml …?> declaration")
     })?;
-    let mut root = parse::parse(&decoded.text, path)?;
+    let mut root = parse::parse(&text, path)?;
     spring::normalize(&mut root);
-    if let Some(warning) = decoded.warning {
-        out.warning(&root.source(), &warning);
-    }
     Ok(root)
 }
 

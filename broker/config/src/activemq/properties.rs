@@ -4,14 +4,11 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use java_properties::{LineContent, PropertiesIter};
-use replicamq_core::join_surrogates;
-
 use super::Context;
 use super::security::Decryptor;
 use super::syntax::Syntax;
 use crate::paths::Variables;
-use crate::text::{BOM, text_lines};
+use crate::text::{TextError, parse_properties};
 
 /// Placeholders within the values of placeholders.
 const NESTING_MAX: usize = 16;
@@ -232,25 +229,8 @@ impl Properties {
     }
 }
 
-/// Parses a Java properties file. The error is the number of a line with an invalid escape.
-pub(crate) fn parse_properties(text: &str) -> Result<BTreeMap<String, String>, usize> {
-    let lines: Vec<&str> = text_lines(text).collect();
-    // The byte order mark makes the library decode UTF-8.
-    let marked = format!("{BOM}{}", join_surrogates(text));
-    let mut properties = BTreeMap::new();
-    for line in PropertiesIter::new(marked.as_bytes()) {
-        match line.map(java_properties::Line::consume_content) {
-            Ok(LineContent::KVPair(name, value)) => drop(properties.insert(name, value)),
-            Ok(LineContent::Comment(_)) => {}
-            Err(error) => {
-                // Unlike Java, the library decodes escapes in comments.
-                let number = error.line_number().unwrap_or(0);
-                let line = lines.get(number.wrapping_sub(1));
-                if !line.is_some_and(|line| line.trim_start().starts_with(['#', '!'])) {
-                    return Err(number);
-                }
-            }
-        }
-    }
-    Ok(properties)
+/// The values in the text of a Java properties file, by name. The last entry for a name wins.
+pub(crate) fn property_values(text: &str) -> Result<BTreeMap<String, String>, TextError> {
+    let entries = parse_properties(text)?.into_iter();
+    Ok(entries.map(|it| (it.name, it.value)).collect())
 }

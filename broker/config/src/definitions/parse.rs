@@ -14,22 +14,12 @@ use super::{DEFINITIONS_BYTES_MAX, Definitions};
 use crate::file::{check_tables, in_words, lookalike_refusal};
 use crate::origin::{Line, Lines, Origin};
 use crate::show::{assignment, quoted};
-use crate::text::{decode_utf16, read_bytes};
-use crate::{BOM, KEYS, Refusal, TextError, closest, decode_text, trim_text};
-
-/// Decodes UTF-8, or the UTF-16 that Windows PowerShell writes when it redirects an export to a file.
-pub fn decode_definitions(bytes: Vec<u8>) -> Result<String, TextError> {
-    match bytes.as_slice() {
-        [0xff, 0xfe, rest @ ..] => decode_utf16(rest, u16::from_le_bytes).ok_or(TextError::Utf16),
-        [0xfe, 0xff, rest @ ..] => decode_utf16(rest, u16::from_be_bytes).ok_or(TextError::Utf16),
-        _ => decode_text(bytes),
-    }
-}
+use crate::{BOM, KEYS, Refusal, closest, comments, read_text, trim_text};
 
 impl Definitions {
     pub fn read(path: &Path) -> Result<Self, Refusal> {
         let name = path.display().to_string();
-        match read_bytes(path, DEFINITIONS_BYTES_MAX as u64).and_then(decode_definitions) {
+        match read_text(path, DEFINITIONS_BYTES_MAX as u64, comments::toml) {
             Ok(text) => Self::parse_named(&text, &name),
             Err(error) => Err(
                 Refusal::new(name, format!("cannot read the definitions: {error}"))
@@ -130,6 +120,7 @@ impl<'t> Source<'t> {
             let problem = "this text is XML or JSON, but TOML is expected".to_owned();
             return refuse(problem, "`replicamq definitions export` prints the format");
         }
+        // A client of the admin port may send the content of a file as it is.
         let text = text.trim_start_matches(BOM);
         let lines = Lines::of(text);
         Ok(Self { text, name, lines })

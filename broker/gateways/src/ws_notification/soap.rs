@@ -2,6 +2,8 @@
 
 use std::fmt::Write;
 
+use replicamq_config::{Charset, declared_xml_encoding};
+
 use super::fault::{Code, Fault, QualifiedName};
 use super::xml::{Element, Escaped, excerpt};
 
@@ -174,40 +176,16 @@ pub(super) fn address(url: &str) -> String {
 }
 
 /// Decodes a document by its byte order mark, the `charset` of its media type, or its XML declaration, in that order.
-pub(super) fn decode(mut bytes: Vec<u8>, charset: Option<&str>) -> Result<String, Fault> {
-    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let (pairs, rest) = bytes.as_chunks();
-        let text = char::decode_utf16(pairs.iter().copied().map(unit));
-        text.collect::<Result<String, _>>()
-            .ok()
-            .filter(|_| rest.is_empty())
+pub(super) fn decode(mut bytes: Vec<u8>, label: Option<&str>) -> Result<String, Fault> {
+    let marked = Charset::take_bom(&mut bytes);
+    let label = label.or_else(|| declared_xml_encoding(&bytes));
+    let label = label.unwrap_or("utf-8");
+    let Some(charset) = marked.or_else(|| Charset::for_label(label)) else {
+        let label = excerpt(label);
+        return Err(Fault::sender(format!(
+            "the encoding {label} is not supported: use UTF-8"
+        )));
     };
-    let charset = charset.or_else(|| declared_encoding(&bytes));
-    let charset = charset.unwrap_or("utf-8").to_ascii_lowercase();
-    let text = match (&bytes[..], &*charset) {
-        ([0xfe, 0xff, rest @ ..], _) => utf16(rest, u16::from_be_bytes),
-        ([0xff, 0xfe, rest @ ..], _) => utf16(rest, u16::from_le_bytes),
-        ([0xef, 0xbb, 0xbf, ..], _) => {
-            bytes.drain(..3);
-            String::from_utf8(bytes).ok()
-        }
-        (_, "utf-8" | "utf8" | "us-ascii") => String::from_utf8(bytes).ok(),
-        (all, "utf-16" | "utf-16be") => utf16(all, u16::from_be_bytes),
-        (all, "utf-16le") => utf16(all, u16::from_le_bytes),
-        (all, "iso-8859-1") => Some(all.iter().copied().map(char::from).collect()),
-        _ => {
-            let charset = excerpt(&charset);
-            return Err(Fault::sender(format!(
-                "the encoding {charset} is not supported: use UTF-8"
-            )));
-        }
-    };
+    let text = charset.decode(bytes);
     text.ok_or_else(|| Fault::sender("the request is not valid in its character encoding"))
-}
-
-fn declared_encoding(bytes: &[u8]) -> Option<&str> {
-    let rest = bytes.strip_prefix(b"<?xml")?;
-    let declaration = str::from_utf8(rest.split(|byte| *byte == b'>').next()?).ok()?;
-    let (_, value) = declaration.split_once("encoding")?;
-    value.split(['"', '\'']).nth(1)
 }

@@ -357,7 +357,16 @@ fn requests_are_decoded_by_mark_charset_or_declaration() {
             .ends_with('é')
     );
     assert!(soap::decode(declared.to_vec(), Some("UTF-8")).is_err());
-    assert!(soap::decode(b"a".to_vec(), Some("koi8-r")).is_err());
+    assert!(soap::decode(b"a".to_vec(), Some("ebcdic")).is_err());
+    for (bytes, label, text) in [
+        (&b"\x80"[..], "windows-1252", "€"),
+        (b"\x80", "ISO-8859-1", "\u{80}"),
+        (b"\x93\xfa", "Shift_JIS", "日"),
+        (b"\0\xe9", "UTF-16", "é"),
+        (b"\xe9\0", "UTF-16LE", "é"),
+    ] {
+        assert_eq!(soap::decode(bytes.to_vec(), Some(label)).unwrap(), text);
+    }
     for bytes in [
         &b"\xff\xfe\xe9\0"[..],
         b"\xfe\xff\0\xe9",

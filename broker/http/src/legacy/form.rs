@@ -1,6 +1,7 @@
 //! The parameters and the body of a REST or Ajax request, and the message that they describe.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use replicamq::host::AdminHandle;
 use replicamq::host::budget::Upload;
 use replicamq::http::AckMode;
 use replicamq::{Body, Message};
-use replicamq_config::utf8_or_latin1;
+use replicamq_config::{Charset, utf8_or_latin1};
 
 use crate::body::{PARAMETERS_MAX, check_form, too_many_parameters};
 use crate::error::HttpError;
@@ -57,13 +58,20 @@ impl Form {
         let limit = BODY_BYTES_MAX.min(admin.config().limits.frame_bytes_max);
         let mut content = Upload::up_to(limit).read(&parts.headers, body).await?;
         let mut parameters = BTreeMap::new();
-        add(&mut parameters, parts.uri.query().unwrap_or("").as_bytes())?;
+        add(
+            &mut parameters,
+            parts.uri.query().unwrap_or("").as_bytes(),
+            None,
+        )?;
         let media_type = parts.headers.get(header::CONTENT_TYPE);
-        let media_type = media_type.map(|value| value.as_bytes().to_ascii_lowercase());
-        if media_type.is_some_and(|one| one.starts_with(b"application/x-www-form-urlencoded"))
+        let media_type =
+            media_type.map(|value| utf8_or_latin1(&value.as_bytes().to_ascii_lowercase()));
+        if let Some(media_type) = media_type
+            && media_type.starts_with("application/x-www-form-urlencoded")
             && (parameters.contains_key("body") || is_form(&content)?)
         {
-            add(&mut parameters, &std::mem::take(&mut content))?;
+            let charset = charset(&media_type)?;
+            add(&mut parameters, &std::mem::take(&mut content), charset)?;
         }
         let (_, rest) = parts.uri.path().split_once(mount).unwrap_or_default();
         let name = percent_decode_str(rest.strip_prefix('/').unwrap_or(rest));
@@ -175,8 +183,36 @@ impl Form {
     }
 }
 
-/// Unlike `form_urlencoded::parse`, this keeps characters that were not encoded as UTF-8.
-fn decode(encoded: &[u8]) -> String {
+/// The encoding that the media type of a form names, if any.
+fn charset(media_type: &str) -> Result<Option<Charset>, HttpError> {
+    let mut parameters = media_type.split(';').map(str::trim);
+    let Some(label) = parameters.find_map(|it| it.strip_prefix("charset=")) else {
+        return Ok(None);
+    };
+    let charset = Charset::for_label(label.trim_matches('"'));
+    let charset = charset.filter(|it| it.is_ascii_compatible());
+    charset.map(Some).ok_or_else(|| {
+        HttpError::bad_request(format!(
+            "the charset {label:.40} is not supported in a form: use UTF-8"
+        ))
+    })
+}
+
+/// Decodes a name or a value. Without a `charset`, it is UTF-8 or else ISO 8859-1.
+fn decode(encoded: &[u8], charset: Option<Charset>) -> Result<String, HttpError> {
+    let bytes = unescape(encoded);
+    let Some(charset) = charset else {
+        return Ok(
+            String::from_utf8(bytes).unwrap_or_else(|error| utf8_or_latin1(error.as_bytes()))
+        );
+    };
+    charset.decode(bytes).ok_or_else(|| {
+        HttpError::bad_request("the form is not valid in the charset that its Content-Type names")
+    })
+}
+
+/// Unlike `form_urlencoded::parse`, this keeps bytes that are not UTF-8.
+fn unescape(encoded: &[u8]) -> Vec<u8> {
     let mut decoded = Vec::with_capacity(encoded.len());
     let mut rest = encoded;
     while let Some(at) = memchr::memchr(b'+', rest) {
@@ -185,7 +221,7 @@ fn decode(encoded: &[u8]) -> String {
         rest = &rest[at + 1..];
     }
     decoded.extend(percent_decode(rest));
-    String::from_utf8(decoded).unwrap_or_else(|error| utf8_or_latin1(error.as_bytes()))
+    decoded
 }
 
 /// The encoded names and values.
@@ -209,16 +245,20 @@ fn is_form(content: &[u8]) -> Result<bool, HttpError> {
     Ok(
         first_name.all(|byte| byte.is_ascii_alphanumeric() || b"_-.$%+".contains(byte))
             && pairs(content)?
-                .map(|(name, _)| decode(name))
+                .filter_map(|(name, _)| decode(name, None).ok())
                 .any(|name| CONTROLS.contains(&name.as_str()) || name.starts_with("JMS")),
     )
 }
 
-fn add(parameters: &mut BTreeMap<String, String>, encoded: &[u8]) -> Result<(), HttpError> {
+fn add(
+    parameters: &mut BTreeMap<String, String>,
+    encoded: &[u8],
+    charset: Option<Charset>,
+) -> Result<(), HttpError> {
     for (name, value) in pairs(encoded)? {
-        parameters
-            .entry(decode(name))
-            .or_insert_with(|| decode(value));
+        if let Entry::Vacant(entry) = parameters.entry(decode(name, charset)?) {
+            entry.insert(decode(value, charset)?);
+        }
     }
     if parameters.len() > PARAMETERS_MAX {
         return Err(too_many_parameters());

@@ -11,7 +11,7 @@ use password_auth::is_hash_obsolete;
 use replicamq_config::users::{self, FILE_BYTES_MAX};
 use replicamq_config::{
     Authentication, CertificateLogin, Dn, Jasypt, JettyPassword, ListedPassword, ListedUser,
-    read_text, trim_text, utf8_or_latin1,
+    comments, is_quoted, read_text_with_bom, trim_text, utf8_or_latin1,
 };
 use replicamq_core::Principal;
 
@@ -220,7 +220,8 @@ impl Files {
     fn read_users(&mut self, path: &Path) -> Result<(), Invalid> {
         let key = "users_file";
         let file = NamedFile { key, path };
-        let text = read_text(path, FILE_BYTES_MAX).map_err(|error| file.unreadable(&error))?;
+        let text = read_text_with_bom(path, FILE_BYTES_MAX, comments::hash_lines);
+        let text = text.map_err(|error| file.unreadable(&error))?;
         let users = users::parse(&text, |hash| is_hash_obsolete(hash).is_ok());
         for (name, user) in users.map_err(|(problem, hint)| file.invalid(&problem, hint))? {
             self.groups.insert(name.clone(), user.groups);
@@ -278,7 +279,13 @@ impl Files {
             } else {
                 trim_text
             });
-            let account = match JettyPassword::parse(fields.next().unwrap_or_default()) {
+            let password = fields.next().unwrap_or_default();
+            if is_quoted(&value) || is_quoted(password) {
+                let problem =
+                    format!("line {line} has quotes, which count as part of the password");
+                warnings.push(file.describe(&problem));
+            }
+            let account = match JettyPassword::parse(password) {
                 Ok(JettyPassword::Plain(text)) => self.plain_account(&name, &text),
                 Ok(JettyPassword::Md5(md5)) => Account::Md5(md5),
                 Err(problem) => {
@@ -329,7 +336,7 @@ impl Files {
                 warn("has no password, so its user cannot log in");
             } else if trimmed != password {
                 warn("has whitespace around the password, which counts as part of it");
-            } else if password.starts_with('"') && password.ends_with('"') {
+            } else if is_quoted(&password) {
                 warn("has quotes around the password, which count as part of it");
             }
             let account = self.plain_account(&name, &password);
@@ -390,8 +397,8 @@ fn read_groups(
     groups: &mut Memberships,
     warnings: &mut Vec<String>,
 ) -> Result<(), Invalid> {
-    for (group, (members, line)) in properties::read(file, is_strict, warnings)? {
-        let members = members.split(',').filter(|it| !trim_text(it).is_empty());
+    for (group, (value, line)) in properties::read(file, is_strict, warnings)? {
+        let members = value.split(',').filter(|it| !trim_text(it).is_empty());
         if let Some(padded) = members.clone().find(|it| trim_text(it) != *it) {
             let outcome = if is_strict {
                 "so, as in ActiveMQ, that user is not a member"
@@ -401,6 +408,11 @@ fn read_groups(
             warnings.push(file.describe(&format!(
                 "line {line} has a blank beside {:?}, {outcome}: remove the blank or the name",
                 trim_text(padded)
+            )));
+        }
+        if is_quoted(&value) || members.clone().any(is_quoted) {
+            warnings.push(file.describe(&format!(
+                "line {line} has quotes, which count as part of the user names: remove them"
             )));
         }
         for member in members {

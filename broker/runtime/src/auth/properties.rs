@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use java_properties::{LineContent, PropertiesIter};
 use replicamq_config::users::FILE_BYTES_MAX;
-use replicamq_config::{BOM, read_java_text, read_latin1, text_lines, trim_text};
-use replicamq_core::join_surrogates;
+use replicamq_config::{
+    Property, TextError, decode_latin1, decode_properties, parse_properties, read_bytes, trim_text,
+};
 
 use super::sources::{Invalid, NamedFile};
 
@@ -20,21 +20,28 @@ pub(super) fn read(
     warnings: &mut Vec<String>,
 ) -> Result<Properties, Invalid> {
     let unreadable = |error| file.unreadable(&error);
-    let text = read_java_text(file.path, FILE_BYTES_MAX).map_err(unreadable)?;
-    let lenient = parse(file, &text, trim_text, warnings)?;
+    let bytes = read_bytes(file.path, FILE_BYTES_MAX).map_err(unreadable)?;
+    let decoded = decode_properties(&bytes);
     if !is_strict {
-        return Ok(lenient);
+        let (text, doubt) = decoded.map_err(unreadable)?;
+        warnings.extend(doubt.map(|doubt| file.describe(&doubt)));
+        return parse(file, &text, trim_text, warnings);
     }
-    let text = read_latin1(file.path, FILE_BYTES_MAX).map_err(unreadable)?;
-    let mut strict = parse(file, &text, |key| key, &mut Vec::new())?;
-    let differing = lenient
-        .iter()
-        .filter(|(key, entry)| strict.get(*key) != Some(*entry));
-    if let Some(line) = differing.map(|(_, (_, line))| line).min() {
-        warnings.push(file.describe(&format!(
-            "line {line} may not match its user: ActiveMQ reads the file as ISO 8859-1, with a byte order mark or an invisible character as part of a name (use \\uXXXX escapes, or pass --strict-properties false)"
-        )));
-    }
+    let mut strict = parse(file, &decode_latin1(&bytes), |key| key, &mut Vec::new())?;
+    let (differing, doubt) = match decoded {
+        Ok((text, doubt)) => {
+            let lenient = parse(file, &text, trim_text, warnings)?.into_iter();
+            let differing = lenient.filter(|(key, entry)| strict.get(key) != Some(entry));
+            (differing.map(|(_, (_, line))| line).min(), doubt)
+        }
+        // ActiveMQ reads a file that contradicts its byte order mark.
+        Err(TextError::Undecodable { line, .. }) => (Some(line), None),
+        Err(error) => return Err(unreadable(error)),
+    };
+    let warning = differing.map(|line| format!(
+        "line {line} may not match its user: ActiveMQ reads the file as ISO 8859-1, with a byte order mark or an invisible character as part of a name (use \\uXXXX escapes, or pass --strict-properties false)"
+    ));
+    warnings.extend(warning.or(doubt).map(|warning| file.describe(&warning)));
     // Java takes a comment behind a byte order mark for an entry, and so every line of UTF-16.
     strict.retain(|key, _| !key.starts_with("\u{ef}\u{bb}\u{bf}") && !key.contains('\0'));
     Ok(strict)
@@ -46,32 +53,13 @@ fn parse(
     trim: fn(&str) -> &str,
     warnings: &mut Vec<String>,
 ) -> Result<Properties, Invalid> {
-    let lines: Vec<&str> = text_lines(text).collect();
-    let is_comment = |number: usize| {
-        let line = lines.get(number.wrapping_sub(1));
-        line.is_some_and(|line| trim_text(line).starts_with(['#', '!']))
-    };
-    // The byte order mark makes the library decode UTF-8.
-    let marked = format!("{BOM}{}", join_surrogates(text));
     let mut properties = Properties::new();
-    for line in PropertiesIter::new(marked.as_bytes()) {
-        let line = match line.map_err(|error| error.line_number().unwrap_or(0)) {
-            Ok(line) => line,
-            // Unlike Java, the library decodes escapes in comments, such as the `\u` of `C:\users`.
-            Err(number) if is_comment(number) => continue,
-            Err(number) => {
-                let problem = format!("line {number} has an invalid \\u escape");
-                let hint = "write a backslash as \\\\, and other characters as they are in UTF-8";
-                return Err(file.invalid(&problem, hint));
-            }
-        };
-        let number = line.line_number();
-        if let LineContent::KVPair(key, value) = line.consume_content()
-            && !trim_text(&key).is_empty()
-            && let Some((_, first)) = properties.insert(trim(&key).to_owned(), (value, number))
+    for property in parse_properties(text).map_err(|error| file.unreadable(&error))? {
+        let Property { name, value, line } = property;
+        if !trim_text(&name).is_empty()
+            && let Some((_, first)) = properties.insert(trim(&name).to_owned(), (value, line))
         {
-            let problem =
-                format!("line {first} is ignored, because line {number} has the same name");
+            let problem = format!("line {first} is ignored, because line {line} has the same name");
             warnings.push(file.describe(&problem));
         }
     }

@@ -104,6 +104,60 @@ async fn properties_are_read_in_every_common_encoding() {
     }
 }
 
+#[tokio::test]
+async fn a_last_line_that_ends_with_a_backslash_counts() {
+    let it = Fixture::new("", b"shop=secret", b"orders=shop,\\");
+    let expected = Ok(Principal::user("shop", ["orders"]));
+    assert_eq!(it.login("shop", "secret").await, expected);
+}
+
+#[test]
+fn doubtful_groups_get_one_warning() {
+    for (groups, is_strict, warning) in [
+        (&b"\norders=\"shop,ann\""[..], false, "line 2 has quotes"),
+        (b"orders=shop,'ann'", true, "line 1 has quotes"),
+        (
+            b"orders=\xe7\xe0\xea\xe0\xe7\xfb",
+            true,
+            "may be windows-1251",
+        ),
+        (b"\xef\xbb\xbf#\na=\xe4", true, "line 2 may not match"),
+    ] {
+        let mut it = Fixture::new("", b"shop=secret", b"");
+        fs::write(it.folder.path().join("groups"), groups).unwrap();
+        it.config.strict_properties = is_strict;
+        let mut warnings = Vec::new();
+        Files::read(&it.config, &mut warnings).unwrap();
+        assert!(
+            matches!(&warnings[..], [only] if only.contains(warning)),
+            "{warnings:?}"
+        );
+    }
+}
+
+#[test]
+fn quotes_in_a_realm_file_get_a_warning() {
+    let mut it = Fixture::new("", b"shop=secret", b"");
+    it.write("realm", "a: \"x\", admins\nb: x\", admins\nc: 'x, admins'");
+    it.config.console.realm = Some(it.folder.path().join("realm"));
+    let mut warnings = Vec::new();
+    Files::read(&it.config, &mut warnings).unwrap();
+    let is_named = |line| {
+        warnings
+            .concat()
+            .contains(&format!("line {line} has quotes"))
+    };
+    assert_eq!([1, 2, 3].map(is_named), [true, false, true]);
+}
+
+#[test]
+fn a_byte_order_mark_pads_the_first_name_of_a_users_file() {
+    let hash = "$argon2id$v=19$m=8,t=1,p=1$c2FsdHNhbHQ$c2FsdHNhbHRzYWx0c2FsdA";
+    let it = Fixture::new(&format!("\u{feff}shop:{hash}:a\nshop:{hash}:b"), b"", b"");
+    let files = Files::read(&it.config, &mut Vec::new()).unwrap();
+    assert_eq!(files.principal("shop"), Principal::user("shop", ["b"]));
+}
+
 #[test]
 fn unusable_properties_are_rejected_without_their_passwords() {
     let it = Fixture::new("", b"", b"");

@@ -6,12 +6,15 @@ use std::path::{Path, PathBuf};
 use std::{env, fs};
 
 use anyhow::{Context, anyhow, ensure};
+use replicamq_config::comments::{self, Comments};
+use replicamq_config::read_text;
 use tempfile::NamedTempFile;
 
 use super::options::{Options, check};
 
 const DEFAULT: &str = "default";
 const NAME_BYTES_MAX: usize = 64;
+const FILE_BYTES_MAX: u64 = 1 << 20;
 
 pub(super) struct Store {
     directory: PathBuf,
@@ -48,12 +51,17 @@ impl Store {
 
     pub(super) fn load(&self, name: &str) -> anyhow::Result<Options> {
         let path = self.existing(name)?;
-        let read = || {
-            let options = toml::from_str::<Options>(&fs::read_to_string(&path)?);
-            let options = options.map_err(|error| anyhow!("{}", error.message()))?;
+        let text = read(&path, comments::toml)?;
+        let parse = || {
+            // The error's own text would quote the line, which may hold a secret.
+            let options = toml::from_str::<Options>(&text).map_err(|error| {
+                let before = error.span().and_then(|span| text.get(..span.start));
+                let line = before.unwrap_or_default().split('\n').count();
+                anyhow!("line {line}: {}", error.message())
+            })?;
             check(&options).map(|()| options)
         };
-        read().with_context(|| format!("read {}", path.display()))
+        parse().with_context(|| format!("read {}", path.display()))
     }
 
     pub(super) fn save(&self, name: &str, options: &Options) -> anyhow::Result<()> {
@@ -74,7 +82,7 @@ impl Store {
         if !path.exists() {
             return Ok(None);
         }
-        let name = fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
+        let name = read(&path, comments::none)?;
         Ok(name.split_whitespace().next().map(str::to_owned))
     }
 
@@ -111,4 +119,9 @@ impl Store {
         };
         write().with_context(|| format!("write {}", path.display()))
     }
+}
+
+fn read(path: &Path, comments: Comments) -> anyhow::Result<String> {
+    read_text(path, FILE_BYTES_MAX, comments)
+        .map_err(|error| anyhow!("read {}: {}", path.display(), error.with_hint()))
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use std::{env, fmt};
 
 use anyhow::{Context, anyhow};
-use replicamq_config::{Address, read_text};
+use replicamq_config::{Address, comments, read_text};
 use replicamq_transport::tls::service::authorities;
 use serde_json::Value;
 use tokio_rustls::rustls::crypto::aws_lc_rs;
@@ -152,7 +152,7 @@ impl Api {
 }
 
 fn read(path: &Path) -> anyhow::Result<String> {
-    let text = read_text(path, FILE_BYTES_MAX).map_err(|error| {
+    let text = read_text(path, FILE_BYTES_MAX, comments::none).map_err(|error| {
         let path = path.display();
         anyhow!("cannot read {path} ({error}): the pod needs automountServiceAccountToken")
     })?;

@@ -5,10 +5,13 @@ use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use replicamq_config::{KEYS, Loaded, Refusal};
+use replicamq_config::{KEYS, Loaded, Refusal, comments, read_text};
 use rustix::process::{Gid, Uid, geteuid};
 
 use super::accounts::{self, KEYS_GROUP};
+
+/// Of an environment file.
+const FILE_BYTES_MAX: u64 = 1 << 20;
 
 const PROPERTIES: &str = "--property=LoadState,ExecStart,Environment,EnvironmentFiles,User,Group,DynamicUser,SupplementaryGroups,ProtectHome,PrivateTmp";
 
@@ -47,7 +50,9 @@ impl Unit {
     fn overrides(&self) -> BTreeMap<&'static str, PathBuf> {
         let files = self.words("EnvironmentFiles");
         let files: Vec<_> = files
-            .filter_map(|path| fs::read_to_string(path).ok())
+            .filter_map(|path| {
+                read_text(Path::new(path), FILE_BYTES_MAX, comments::hash_lines).ok()
+            })
             .collect();
         let lines = files.iter().flat_map(|text| text.lines());
         let assignments = self.words("Environment").chain(lines);

@@ -14,7 +14,8 @@ pub(super) struct Lines<R> {
     line_bytes_max: u64,
     /// Lines read so far.
     count: u64,
-    has_warned: bool,
+    /// The problems that have been reported.
+    warned: Vec<&'static str>,
 }
 
 impl<R: AsyncRead + Unpin> Lines<R> {
@@ -24,7 +25,7 @@ impl<R: AsyncRead + Unpin> Lines<R> {
             line: Vec::new(),
             line_bytes_max,
             count: 0,
-            has_warned: false,
+            warned: Vec::new(),
         }
     }
 
@@ -59,19 +60,23 @@ impl<R: AsyncRead + Unpin> Lines<R> {
         Ok(Some(line.into()))
     }
 
-    /// Points out the first line that is probably not meant as one message. It is sent all the same.
+    /// Points out the first line of each kind that is probably not meant as it is. It is sent all the same.
     fn warn_once(&mut self, line: &[u8]) {
-        let problem = if self.has_warned {
-            return;
-        } else if line.trim_ascii().is_empty() {
+        let problem = if line.trim_ascii().is_empty() {
             "is blank; each blank line is sent as a message"
+        } else if line.contains(&0) {
+            "contains a NUL character; if stdin is UTF-16, convert it to UTF-8"
+        } else if str::from_utf8(line).is_err() {
+            "is not valid UTF-8; such lines are sent as bytes messages, not as text"
         } else if line.contains(&b'\r') {
             "contains a carriage return; only LF and CRLF separate messages"
         } else {
             return;
         };
-        self.has_warned = true;
-        terminal::remark(&format!("warning: line {} of stdin {problem}", self.count));
+        if !self.warned.contains(&problem) {
+            self.warned.push(problem);
+            terminal::remark(&format!("warning: line {} of stdin {problem}", self.count));
+        }
     }
 }
 

@@ -1,7 +1,6 @@
 //! Certificates and keys in PEM files, and what was found in their place.
 
-use std::fs::File;
-use std::io::Read;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use thiserror::Error;
@@ -9,10 +8,14 @@ use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::pki_types::pem::{PemObject, SectionKind};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
-use replicamq_config::{BOM, Loaded, Refusal, is_utf16, text_lines, trim_text};
+use replicamq_config::{
+    self as config, BOM, Loaded, Refusal, TextError, comments, decode_text, text_lines, trim_text,
+};
 
 /// No such file is longer; a wrong path may be a huge file.
 const FILE_BYTES_MAX: u64 = 4 << 20;
+
+const BEGIN: &str = "-----BEGIN ";
 
 /// What a file is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,7 +65,7 @@ impl<'p> Pem<'p> {
         if let Some((found, cure)) = foreign(&bytes) {
             return Err(unusable(format!("the file contains {found}"), cure));
         }
-        let text = normalized(&bytes);
+        let text = normalized(role, path, &bytes)?;
         let sections = PemObject::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>();
         let sections = sections.map_err(|error| {
             unusable(
@@ -135,50 +138,62 @@ impl<'p> Pem<'p> {
 
 /// `kind` names the expected file in the remedy.
 pub(super) fn read_bytes(role: Role, path: &Path, kind: &str) -> Result<Vec<u8>, Unusable> {
-    let unusable = |problem, cure| Unusable {
+    config::read_bytes(path, FILE_BYTES_MAX).map_err(|error| Unusable {
         role,
         path: path.to_owned(),
-        problem,
-        cure,
-    };
-    let mut bytes = Vec::new();
-    File::open(path)
-        .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
-        .map_err(|error| {
-            unusable(
-                error.to_string(),
-                format!("specify {kind} that this user can read"),
-            )
-        })?;
-    if bytes.len() as u64 > FILE_BYTES_MAX {
-        let problem = format!("the file is larger than {FILE_BYTES_MAX} bytes");
-        return Err(unusable(problem, format!("specify {kind}")));
-    }
-    Ok(bytes)
+        problem: error.to_string(),
+        cure: match error {
+            TextError::TooLarge(_) => format!("specify {kind}"),
+            _ => format!("specify {kind} that this user can read"),
+        },
+    })
 }
 
-/// Puts each boundary line alone at the start of a line. The PEM parser silently skips a section that follows a byte order
-/// mark, indentation, or the end of another file that had no final newline.
-fn normalized(bytes: &[u8]) -> String {
-    let text = String::from_utf8_lossy(bytes).replace(BOM, "");
+/// Decodes a PEM file, and puts each boundary line alone at the start of a line. The PEM parser silently skips a section
+/// that follows a byte order mark, indentation, or the end of another file that had no final newline.
+pub(super) fn normalized(role: Role, path: &Path, bytes: &[u8]) -> Result<String, Unusable> {
+    let text = decode_text(bytes, outside_sections).map_err(|error| Unusable {
+        role,
+        path: path.to_owned(),
+        problem: error.to_string(),
+        cure: error.hint_or("generate or copy the file again").to_owned(),
+    })?;
+    let text = text.replace(BOM, "");
     let text = text.replace("----------BEGIN ", "-----\n-----BEGIN ");
     let lines: Vec<&str> = text_lines(&text).map(trim_text).collect();
-    lines.join("\n")
+    Ok(lines.join("\n"))
+}
+
+/// The lines between sections are comments, if there is a section.
+fn outside_sections(text: &str) -> Vec<Range<usize>> {
+    if !text.contains(BEGIN) {
+        return Vec::new();
+    }
+    let mut is_inside = false;
+    comments::lines_where(text, |line| {
+        let boundary = line.rfind(BEGIN).map(|at| (at, true));
+        let boundary = boundary.max(line.rfind("-----END ").map(|at| (at, false)));
+        is_inside = boundary.map_or(is_inside, |(_, is_begin)| is_begin);
+        !is_inside
+    })
+}
+
+/// Whether a file is binary ASN.1 instead of PEM.
+pub(super) fn is_der(bytes: &[u8]) -> bool {
+    const SEQUENCE: u8 = 0x30;
+    bytes.first() == Some(&SEQUENCE) && !String::from_utf8_lossy(bytes).contains(BEGIN)
 }
 
 /// What others keep their keys in, and how it becomes PEM.
 fn foreign(bytes: &[u8]) -> Option<(&'static str, &'static str)> {
     const JAVA_KEY_STORE: [u8; 4] = [0xfe, 0xed, 0xfe, 0xed];
-    const DER_SEQUENCE: u8 = 0x30;
     let text = String::from_utf8_lossy(bytes);
     if bytes.starts_with(&JAVA_KEY_STORE) {
         Some((
             "a Java key store",
             "convert it to PEM: `keytool -importkeystore -srckeystore FILE -destkeystore FILE.p12`, then `openssl pkcs12 -in FILE.p12 -nodes`; tls_keystore and tls_truststore take it as it is",
         ))
-    } else if is_utf16(bytes) {
-        Some(("UTF-16 text", "save it as UTF-8"))
-    } else if bytes.first() == Some(&DER_SEQUENCE) && !text.contains("-----BEGIN ") {
+    } else if is_der(bytes) {
         Some((
             "binary data, DER or PKCS #12",
             "convert it to PEM with `openssl x509 -inform DER`, `openssl pkey -inform DER` or `openssl pkcs12 -nodes`",
@@ -224,5 +239,13 @@ mod tests {
         }
         let utf16: Vec<u8> = clean.encode_utf16().flat_map(u16::to_le_bytes).collect();
         assert_eq!(read(&utf16).unwrap_err().cure, "save it as UTF-8");
+        for bytes in [
+            [b"\xff\xfe", &utf16[..]].concat(),
+            [b"subject=M\xfcller\n", clean.as_bytes(), b"\xfc"].concat(),
+        ] {
+            assert_eq!(read(&bytes).unwrap(), [&b"leaf"[..], b"issuer"]);
+        }
+        let damaged = read(b"\xfc\n-----BEGIN CERTIFICATE-----\nbGVh\xa0Zg==\n").unwrap_err();
+        assert_eq!(damaged.problem, "line 3 is not valid UTF-8");
     }
 }

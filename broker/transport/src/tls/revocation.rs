@@ -10,7 +10,7 @@ use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::server::danger::ClientCertVerifier;
 
-use super::files::{Role, Unusable, read_bytes};
+use super::files::{Role, Unusable, is_der, normalized, read_bytes};
 
 /// With a file of `lists`, a certificate is also refused if its CA has no list there or an expired one, as in Java.
 /// `authorities` must not be empty.
@@ -36,8 +36,14 @@ pub(super) fn verifier(
     }
     };
     let bytes = read_bytes(Role::Revocations, path, "a revocation list")?;
-    let lists: Result<Vec<_>, _> = CertificateRevocationListDer::pem_slice_iter(&bytes).collect();
-    let mut lists = lists.map_err(|error| unusable(error.to_string()))?;
+    let mut lists = Vec::new();
+    if !is_der(&bytes) {
+        let text = normalized(Role::Revocations, path, &bytes)?;
+        let parsed = CertificateRevocationListDer::pem_slice_iter(text.as_bytes());
+        lists = parsed
+            .collect::<Result<_, _>>()
+            .map_err(|error| unusable(error.to_string()))?;
+    }
     if lists.is_empty() {
         lists.push(bytes.into());
     }

@@ -11,10 +11,19 @@ use crate::jasypt::{ITERATIONS, Jasypt};
 /// Each value costs a key derivation.
 const ENCRYPTED_VALUES_MAX: usize = 10_000;
 
+/// The values of `stringOutputType` that Jasypt takes for hexadecimal, in any case. All others mean Base64.
+const HEXADECIMAL: [&str; 5] = ["hexadecimal", "hexadec", "hexa", "hex", "0x"];
+
+#[derive(Debug)]
+struct Encryptor {
+    jasypt: Jasypt,
+    decrypt: fn(&Jasypt, &str) -> Option<String>,
+}
+
 /// Decrypts `ENC(…)` properties for one Jasypt configurer.
 #[derive(Debug)]
 pub(in crate::activemq) struct Decryptor {
-    encryptor: Result<Jasypt, String>,
+    encryptor: Result<Encryptor, String>,
     configurer: Source,
     /// By ciphertext. `None` if the decryption failed.
     plaintexts: RefCell<BTreeMap<String, Option<String>>>,
@@ -53,9 +62,9 @@ impl Decryptor {
             Ok(_) if plaintexts.len() >= ENCRYPTED_VALUES_MAX => {
                 Err("there are too many encrypted values")
             }
-            Ok(jasypt) => plaintexts
+            Ok(Encryptor { jasypt, decrypt }) => plaintexts
                 .entry(ciphertext.to_owned())
-                .or_insert_with(|| jasypt.decrypt(ciphertext))
+                .or_insert_with(|| decrypt(jasypt, ciphertext))
                 .clone()
                 .ok_or("the password or the algorithm is wrong"),
             Err(cause) => Err(cause.as_str()),
@@ -88,7 +97,7 @@ impl Decryptor {
     }
 }
 
-fn encryptor(document: &Document, configurer: &Element) -> Result<Jasypt, String> {
+fn encryptor(document: &Document, configurer: &Element) -> Result<Encryptor, String> {
     let arguments = configurer
         .all("constructor-arg")
         .flat_map(Element::descendants);
@@ -117,7 +126,7 @@ fn encryptor(document: &Document, configurer: &Element) -> Result<Jasypt, String
         _ => return Err("the encryptor has no password".to_owned()),
     };
     let iterations = setting("keyObtentionIterations").map(|it| it.trim().parse());
-    Ok(Jasypt {
+    let jasypt = Jasypt {
         algorithm: setting("algorithm")
             .map(|it| it.parse())
             .transpose()?
@@ -126,5 +135,12 @@ fn encryptor(document: &Document, configurer: &Element) -> Result<Jasypt, String
         iterations: iterations
             .unwrap_or(Ok(ITERATIONS))
             .map_err(|_| "keyObtentionIterations must be at most 65535")?,
-    })
+    };
+    let output = setting("stringOutputType").unwrap_or_default();
+    let decrypt = if HEXADECIMAL.contains(&output.to_ascii_lowercase().as_str()) {
+        Jasypt::decrypt_hexadecimal
+    } else {
+        Jasypt::decrypt
+    };
+    Ok(Encryptor { jasypt, decrypt })
 }

@@ -2,9 +2,9 @@
 
 use std::fmt::Write;
 
-use super::login_config::{Flag, Realms, parse};
-use crate::JettyPassword;
+use super::login_config::{Flag, Realms, comments, parse};
 use crate::jasypt::{Algorithm, Jasypt};
+use crate::{JettyPassword, decode_text, has_utf16_bom};
 
 /// A `login.config` that parses has the same modules after it is printed, and an error names one of its lines.
 pub fn login_config(data: &[u8]) {
@@ -14,7 +14,13 @@ pub fn login_config(data: &[u8]) {
             parse(&print(&realms)).map(|it| print(&it)),
             Ok(print(&realms))
         ),
-        Err((line, _)) => assert!((1..=text.split('\n').count()).contains(&line)),
+        Err((line, _)) => assert!((1..=text.split(['\n', '\r']).count()).contains(&line)),
+    }
+    if let (Ok(decoded), Err(_)) = (decode_text(data, comments), str::from_utf8(data))
+        && let Ok(realms) = parse(&decoded)
+        && !has_utf16_bom(data)
+    {
+        assert!(!print(&realms).contains(char::REPLACEMENT_CHARACTER));
     }
     drop(JettyPassword::parse(&text));
     for algorithm in [

@@ -8,8 +8,9 @@ use super::login_config::{self, Flag, Module};
 use super::{items, ldap, set_path};
 use crate::activemq::document::Document;
 use crate::activemq::output::Output;
-use crate::activemq::properties::parse_properties;
+use crate::activemq::properties::property_values;
 use crate::activemq::tree::{Node, Place, Source};
+use crate::text::{decode_properties, decode_text};
 
 const PACKAGE: &str = "org.apache.activemq.jaas.";
 
@@ -106,7 +107,10 @@ pub(super) fn translate(
         None => document.resource("classpath:login.config"),
     };
     let file: Arc<Path> = path.into();
-    let realms = match document.read(&file).map(|text| login_config::parse(&text)) {
+    let text = document.read(&file).and_then(|bytes| {
+        decode_text(&bytes, login_config::comments).map_err(|error| error.with_hint())
+    });
+    let realms = match text.map(|text| login_config::parse(&text)) {
         Ok(Ok(realms)) => realms,
         Ok(Err((line, problem))) => {
             let place = Place { file, line };
@@ -307,8 +311,11 @@ fn check_shared_groups(
     else {
         return;
     };
-    let read =
-        |key| parse_properties(&document.read(Path::new(out.get(key)?.as_str()?)).ok()?).ok();
+    let read = |key| {
+        let bytes = document.read(Path::new(out.get(key)?.as_str()?)).ok()?;
+        let (text, _) = decode_properties(&bytes).ok()?;
+        property_values(&text).ok()
+    };
     let (Some(users), Some(groups), Some(_)) = (
         read("users_properties"),
         read("groups_properties"),

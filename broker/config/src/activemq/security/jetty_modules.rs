@@ -7,7 +7,7 @@ use super::console::{Console, Constraint, KeyStore, Listener, Login};
 use super::items;
 use crate::activemq::document::Document;
 use crate::activemq::output::Output;
-use crate::activemq::properties::parse_properties;
+use crate::activemq::properties::property_values;
 use crate::activemq::tree::{Attribute, Element, Node};
 
 const SECURITY_FILE: &str = "jetty-security.xml";
@@ -24,10 +24,9 @@ pub(super) fn read(document: &Document, out: &mut Output) -> Option<Console> {
     let path = directory("jettyConfDirectory")
         .unwrap_or(conf.clone())
         .join("jetty-spring.properties");
-    let invalid = |line| format!("line {line} has an invalid \\u escape");
     let read = document
-        .read(&path)
-        .and_then(|text| parse_properties(&text).map_err(invalid));
+        .read_properties(&path, &bean.source(), out)
+        .and_then(|text| property_values(&text).map_err(|error| error.with_hint()));
     let properties = read
         .inspect_err(|cause| out.missing_optional(bean, &path, cause))
         .ok()?;

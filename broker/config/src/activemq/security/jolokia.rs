@@ -4,9 +4,10 @@ use std::path::Path;
 
 use crate::activemq::document::Document;
 use crate::activemq::output::Output;
+use crate::activemq::parse;
 use crate::activemq::tree::{Element, Source};
-use crate::activemq::{encoding, parse};
-use crate::text::read_bytes;
+use crate::refusal::Refusal;
+use crate::text::{decode_xml, read_bytes};
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
@@ -22,10 +23,16 @@ pub(super) fn translate(document: &Document, console: &Source, out: &mut Output)
     if location.is_none() && !exists {
         return;
     }
-    let denied = exists
-        .then(|| denied_operations(&path))
-        .flatten()
-        .unwrap_or_default();
+    let bytes = exists.then(|| read_bytes(&path, FILE_BYTES_MAX).ok());
+    let denied = match bytes.flatten().map(|bytes| decode_xml(&bytes)) {
+        Some(Ok(text)) => denied_operations(&text, &path).unwrap_or_else(|refusal| {
+            out.warning(console, &refusal.to_string());
+            Vec::new()
+        }),
+        // The operations must not become allowed because of the encoding in which an editor saved the file.
+        Some(Err(error)) => return out.missing(console, &path, &error.with_hint()),
+        None => Vec::new(),
+    };
     let extent = if denied.is_empty() {
         "is not applied"
     } else {
@@ -42,11 +49,8 @@ pub(super) fn translate(document: &Document, console: &Source, out: &mut Output)
 }
 
 /// Only ActiveMQ's beans exist here, so rules for other domains are left out.
-fn denied_operations(path: &Path) -> Option<Vec<String>> {
-    let text = encoding::decode(&read_bytes(path, FILE_BYTES_MAX).ok()?)
-        .ok()?
-        .text;
-    let root = parse::parse(&text, path).ok()?;
+fn denied_operations(text: &str, path: &Path) -> Result<Vec<String>, Refusal> {
+    let root = parse::parse(text, path)?;
     let content = |element: &Element| Some(element.peek("value")?.text().to_owned());
     let mut denied = Vec::new();
     for bean in root.all("deny").flat_map(|it| it.all("mbean")) {
@@ -60,5 +64,5 @@ fn denied_operations(path: &Path) -> Option<Vec<String>> {
             );
         }
     }
-    Some(denied)
+    Ok(denied)
 }

@@ -1,8 +1,9 @@
 //! Parses a JAAS `login.config`. Errors never quote the file, because it can hold passwords.
 
 use std::collections::BTreeMap;
-use std::iter::Peekable;
-use std::str::Chars;
+use std::ops::Range;
+
+use crate::text::BOM;
 
 /// The modules of each realm, in their order.
 pub(super) type Realms = BTreeMap<String, Vec<Module>>;
@@ -34,19 +35,36 @@ enum Token {
 }
 
 struct Parser<'t> {
-    rest: Peekable<Chars<'t>>,
+    text: &'t str,
+    /// The offset of the next character.
+    at: usize,
     line: usize,
+    /// The comments before `at`.
+    comments: Vec<Range<usize>>,
 }
 
 pub(super) fn parse(text: &str) -> Result<Realms, SyntaxError> {
-    let mut parser = Parser {
-        rest: text.chars().peekable(),
-        line: 1,
-    };
+    let mut parser = Parser::new(text);
     parser.realms().map_err(|problem| (parser.line, problem))
 }
 
-impl Parser<'_> {
+/// The byte ranges of the comments.
+pub(super) fn comments(text: &str) -> Vec<Range<usize>> {
+    let mut parser = Parser::new(text);
+    while !matches!(parser.token(), Ok(Token::End)) {}
+    parser.comments
+}
+
+impl<'t> Parser<'t> {
+    fn new(text: &'t str) -> Self {
+        Self {
+            text,
+            at: 0,
+            line: 1,
+            comments: Vec::new(),
+        }
+    }
+
     fn realms(&mut self) -> Result<Realms, &'static str> {
         let mut realms = Realms::new();
         loop {
@@ -119,23 +137,41 @@ impl Parser<'_> {
     }
 
     fn next(&mut self) -> Option<char> {
-        let next = self.rest.next()?;
-        self.line += usize::from(next == '\n');
+        let next = self.next_if(|_| true)?;
+        self.line += usize::from(next == '\n' || next == '\r' && !self.rest().starts_with('\n'));
         Some(next)
     }
 
+    /// It does not count lines.
+    fn next_if(&mut self, is_wanted: impl Fn(&char) -> bool) -> Option<char> {
+        let next = self.rest().chars().next().filter(is_wanted)?;
+        self.at += next.len_utf8();
+        Some(next)
+    }
+
+    fn rest(&self) -> &str {
+        &self.text[self.at..]
+    }
+
     fn token(&mut self) -> Result<Token, &'static str> {
-        let in_word = |c: &char| !c.is_whitespace() && !"{};=\"'/".contains(*c);
+        // Concatenated files have further byte order marks.
+        let is_blank = |c: char| c.is_whitespace() || BOM.contains(c);
+        let in_word = |c: &char| !is_blank(*c) && !"{};=\"'/".contains(*c);
         loop {
             match self.next() {
                 None => return Ok(Token::End),
-                Some('/') => self.comment()?,
+                Some('/') => {
+                    let start = self.at;
+                    let closed = self.comment();
+                    self.comments.push(start..self.at);
+                    closed?;
+                }
                 Some(quote @ ('"' | '\'')) => return self.quoted(quote).map(Token::Text),
                 Some(first) if in_word(&first) => {
-                    let rest = std::iter::from_fn(|| self.rest.next_if(in_word));
+                    let rest = std::iter::from_fn(|| self.next_if(in_word));
                     return Ok(Token::Text([first].into_iter().chain(rest).collect()));
                 }
-                Some(blank) if blank.is_whitespace() => {}
+                Some(blank) if is_blank(blank) => {}
                 Some(symbol) => return Ok(Token::Symbol(symbol)),
             }
         }
@@ -143,12 +179,12 @@ impl Parser<'_> {
 
     /// As in Java, a single slash also starts a comment that ends with the line.
     fn comment(&mut self) -> Result<(), &'static str> {
-        if self.rest.next_if_eq(&'*').is_none() {
-            while self.rest.next_if(|c| !"\r\n".contains(*c)).is_some() {}
+        if self.next_if(|c| *c == '*').is_none() {
+            while self.next_if(|c| !"\r\n".contains(*c)).is_some() {}
             return Ok(());
         }
         while let Some(next) = self.next() {
-            if next == '*' && self.rest.next_if_eq(&'/').is_some() {
+            if next == '*' && self.next_if(|c| *c == '/').is_some() {
                 return Ok(());
             }
         }
@@ -158,7 +194,7 @@ impl Parser<'_> {
     fn quoted(&mut self, quote: char) -> Result<String, &'static str> {
         let mut text = String::new();
         loop {
-            match self.rest.next_if(|c| *c != '\n') {
+            match self.next_if(|c| *c != '\n') {
                 None => return Err("a quote is not closed on its line"),
                 Some('\\') => text.extend(self.escaped()),
                 Some(end) if end == quote => return Ok(text),
@@ -177,7 +213,7 @@ impl Parser<'_> {
             return Some(control.unwrap_or(first));
         };
         for _ in 0..if code < 4 { 2 } else { 1 } {
-            let Some(digit) = self.rest.next_if(|c| c.is_digit(8)) else {
+            let Some(digit) = self.next_if(|c| c.is_digit(8)) else {
                 break;
             };
             code = code * 8 + digit.to_digit(8)?;
@@ -212,9 +248,20 @@ mod tests {
     }
 
     #[test]
+    fn only_comments_may_have_undecodable_bytes() {
+        let decode =
+            |bytes: &[u8]| crate::decode_text(bytes, comments).map_err(|it| it.to_string());
+        let text = decode(b"/* \xe4\n*/ a { // \xe4\n B required; };").unwrap();
+        assert_eq!(parse(&text).unwrap()["a"][0].class, "B");
+        let error = decode(b"// \xe4\na { B required url=\"ldap://\xe4\"; };").unwrap_err();
+        assert_eq!(error, "line 2 is not valid UTF-8");
+    }
+
+    #[test]
     fn a_syntax_error_has_its_line() {
         for (text, line, problem) in [
             ("a {\n B needed; };", 2, "expected required"),
+            ("a {\r\r\n B needed; };", 3, "expected required"),
             ("a {\n B required\n};", 3, "; after the last"),
             ("a {\n B required x=\"y;\n};", 2, "quote is not closed"),
             ("a { B required; }", 1, "expected ; after }"),

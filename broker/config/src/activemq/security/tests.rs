@@ -268,14 +268,14 @@ fn each_connector_keeps_its_tls_options() {
 
 #[test]
 fn an_encrypted_property_is_decrypted_or_undefined() {
-    let convert = |variable: &str| {
+    let convert = |variable: &str, output: &str, ciphertext: &str| {
         let beans = &format!(
             r#"<bean id="c" class="org.jasypt.encryption.pbe.config.EnvironmentStringPBEConfig"><property name="passwordEnvName" value="{variable}"/></bean>
-            <bean id="e" class="org.jasypt.encryption.pbe.StandardPBEStringEncryptor"><property name="config" ref="c"/></bean>
+            <bean id="e" class="org.jasypt.encryption.pbe.StandardPBEStringEncryptor"><property name="config" ref="c"/>{output}</bean>
             <bean class="org.jasypt.spring4.properties.EncryptablePropertyPlaceholderConfigurer"><constructor-arg ref="e"/><property name="location" value="classpath:p"/></bean>"#
         );
         let broker = "<plugins><simpleAuthenticationPlugin><users><authenticationUser username='a' password='${a.password}'/></users></simpleAuthenticationPlugin></plugins>";
-        let files = &[("p", "a.password=ENC(/iWzlhgnePZ+4vD1vvy65SYNuDA3UAG6)")];
+        let files = &[("p", &*format!("a.password=ENC({ciphertext})"))];
         Case {
             broker,
             beans,
@@ -284,12 +284,32 @@ fn an_encrypted_property_is_decrypted_or_undefined() {
         }
         .convert()
     };
-    convert("MASTER").has("user = [{name = 'a', password = 'pässword 1'}]");
-    let undefined = convert("UNSET");
+    let base64 = "/iWzlhgnePZ+4vD1vvy65SYNuDA3UAG6";
+    let user = "user = [{name = 'a', password = 'pässword 1'}]";
+    convert("MASTER", "", base64).has(user);
+    let output = r#"<property name="stringOutputType" value="hexadecimal"/>"#;
+    convert(
+        "MASTER",
+        output,
+        "FE25B396182778F67EE2F0F5BEFCBAE5260DB830375001BA",
+    )
+    .has(user);
+    let undefined = convert("UNSET", "", base64);
     undefined
         .stops("--property a.password=")
         .says("UNSET is not set");
     assert_eq!(undefined.keys["user"][0].get("password"), None);
+}
+
+#[test]
+fn an_undecodable_jolokia_policy_stops_the_broker() {
+    let converted = Case {
+        beans: &jetty(REALM_FILE, ""),
+        files: &[("jolokia-access.xml", "<restrict>\n\0</restrict>")],
+        ..Case::default()
+    }
+    .convert();
+    converted.stops("CONF/jolokia-access.xml: line 2 has a NUL");
 }
 
 /// The Spring layout, with this login service and these further beans.

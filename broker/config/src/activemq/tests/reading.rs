@@ -50,21 +50,61 @@ fn every_encoding_gives_the_same_result() {
         utf16("", u16::to_be_bytes),
         gbk("GBK"),
         gbk("gb2312"),
-        gbk("UTF-8"),
     ] {
         assert!(is_xml(Path::new("configuration"), &bytes));
         let conversion = try_convert(&bytes).unwrap();
         assert_eq!(conversion.value("broker_name"), "队列");
         conversion.assert_reports("activemq.xml:4: <broker brokerName>");
     }
-    try_convert(gbk("UTF-8"))
-        .unwrap()
-        .assert_reports("was read as GBK");
     assert!(
         try_convert(xml("EBCDIC-X"))
             .unwrap_err()
             .contains("is unknown")
     );
+}
+
+#[test]
+fn an_undeclared_encoding_is_harmless_in_comments_and_refused_elsewhere() {
+    for (encoding, name) in [
+        (encoding_rs::WINDOWS_1252, "Aufträge"),
+        (encoding_rs::WINDOWS_1252, "München"),
+        (encoding_rs::WINDOWS_1251, "Заказы"),
+        (encoding_rs::GBK, "队列"),
+    ] {
+        let convert = |declaration: &str, value: &str| {
+            let xml = format!("{declaration}\n<!-- {name} -->\n<broker brokerName='{value}'/>");
+            try_convert(encoding.encode(&xml).0).map(|it| it.value("broker_name"))
+        };
+        let own = format!("<?xml version='1.0' encoding='{}'?>", encoding.name());
+        assert_eq!(convert(&own, name).unwrap(), name);
+        for wrong in ["", "<?xml version='1.0' encoding='UTF-8'?>"] {
+            assert_eq!(convert(wrong, "plain").unwrap(), "plain");
+            let error = convert(wrong, name).unwrap_err();
+            let expected = format!("{PATH}: line 3 is not valid UTF-8");
+            assert!(error.starts_with(&expected), "{error}");
+        }
+    }
+}
+
+#[test]
+fn quotes_around_the_value_of_a_placeholder_get_a_warning() {
+    let xml = format!("<beans>{CONFIGURER}<broker brokerName='${{name}}'/></beans>");
+    let files = [("activemq.xml", &*xml), ("a.properties", "name=\"a\"")];
+    let conversion = convert_files(&files, &Context::isolated(true));
+    assert_eq!(conversion.value("broker_name"), "\"a\"");
+    conversion.assert_reports("a.properties: the quotes around the value of name");
+}
+
+#[test]
+fn a_control_character_in_a_password_is_named() {
+    let broker = "<broker><plugins><simpleAuthenticationPlugin><users>\n<authenticationUser username='a' password='${p}'/></users></simpleAuthenticationPlugin></plugins></broker>";
+    let xml = format!("<beans>{CONFIGURER}{broker}</beans>");
+    let files = [("activemq.xml", &*xml), ("a.properties", r"p=C:\temp")];
+    let conversion = convert_files(&files, &Context::isolated(true));
+    let error = conversion.resolve().unwrap_err().to_string();
+    assert!(error.contains("activemq.xml:4: "), "{error}");
+    assert!(error.contains("it has a tab (U+0009)"), "{error}");
+    assert!(!error.contains("C:"), "{error}");
 }
 
 #[test]

@@ -8,7 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context;
-use replicamq_config::{Config, DEFINITIONS_BYTES_MAX, read_text};
+use replicamq_config::{Config, DEFINITIONS_BYTES_MAX, comments, read_text};
 use replicamq_core::admin::StoredDefinitions;
 
 use super::basis::Document;
@@ -40,8 +40,8 @@ pub(super) fn read(config: &Config) -> anyhow::Result<Option<Arc<Document>>> {
         return Ok(None);
     };
     let read = || {
-        let text = read_text(&path, (DEFINITIONS_BYTES_MAX + HEADING_BYTES_MAX) as u64)
-            .map_err(anyhow::Error::msg)?;
+        let bytes_max = (DEFINITIONS_BYTES_MAX + HEADING_BYTES_MAX) as u64;
+        let text = read_text(&path, bytes_max, comments::none)?;
         Document::parse(parse(&text).context("it is incomplete")?)
     };
     read()

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, anyhow, bail, ensure};
-use replicamq_config::{Issuer, KeyLocation, read_text};
+use replicamq_config::{Issuer, KeyLocation, comments, read_text};
 use replicamq_transport::tls::service::authorities;
 use serde_json::Value;
 use ureq::http::Response;
@@ -73,13 +73,13 @@ pub(in crate::auth) fn check(issuers: &[Issuer]) -> Result<(), Invalid> {
 }
 
 fn check_files(issuer: &Issuer) -> anyhow::Result<()> {
-    if let KeyLocation::File(_) = issuer.keys {
+    if let KeyLocation::File(path) = &issuer.keys {
+        let named = || format!("keys_file: {}", path.display());
+        let keys = Key::parse_set(&read(path).context("keys_file")?).with_context(named)?;
         ensure!(
-            !key_set(issuer)
-                .and_then(|it| Key::parse_set(&it))
-                .context("keys_file")?
-                .is_empty(),
-            "keys_file: it has no public key for signatures"
+            !keys.is_empty(),
+            "{}: it has no public key for signatures",
+            named()
         );
     }
     if let Some(path) = &issuer.tls_ca {
@@ -92,7 +92,8 @@ fn check_files(issuer: &Issuer) -> anyhow::Result<()> {
 }
 
 fn read(path: &Path) -> anyhow::Result<String> {
-    read_text(path, DOCUMENT_BYTES_MAX).map_err(|error| anyhow!("{}: {error}", path.display()))
+    read_text(path, DOCUMENT_BYTES_MAX, comments::none)
+        .map_err(|error| anyhow!("{}: {}", path.display(), error.with_hint()))
 }
 
 fn is_https(url: &str) -> bool {

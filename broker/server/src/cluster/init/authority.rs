@@ -1,6 +1,5 @@
 //! The cluster's own certificate authority, and the node certificates that it signs.
 
-use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
@@ -9,6 +8,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
     Issuer, KeyPair, KeyUsagePurpose, date_time_ymd,
 };
+use replicamq_config::{comments, read_text};
 use replicamq_transport::clock;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
@@ -46,7 +46,8 @@ impl Authority {
             files::create(&key_path, &key, Access::Private)?;
         }
         let read = |path: &Path| {
-            fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
+            read_text(path, files::TEXT_BYTES_MAX, comments::none)
+                .with_context(|| format!("cannot read {}", path.display()))
         };
         let key = KeyPair::from_pem(&read(&key_path)?).ok();
         let key = key.with_context(|| format!("{} is not a private key", key_path.display()))?;

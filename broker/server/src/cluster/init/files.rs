@@ -8,6 +8,9 @@ use std::path::Path;
 use anyhow::{Context, ensure};
 use tempfile::{NamedTempFile, TempDir};
 
+/// Of a text file from an earlier run.
+pub(super) const TEXT_BYTES_MAX: u64 = 1 << 20;
+
 /// The modes ignore the umask, because the systemd unit's dynamic user must read the public files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Access {

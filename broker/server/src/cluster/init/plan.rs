@@ -1,12 +1,11 @@
 //! Turns a list of hosts into nodes with names and ports, and renders their configuration files.
 
-use std::fs;
 use std::net::Ipv6Addr;
 use std::path::Path;
 use std::str::FromStr;
 
 use anyhow::{Context, ensure};
-use replicamq_config::{Address, HostName, NodeName, REPLICAS_MAX};
+use replicamq_config::{Address, HostName, NodeName, REPLICAS_MAX, comments, read_text};
 use tokio_rustls::rustls::pki_types::ServerName;
 
 use super::authority::{CERTIFICATE, FILES};
@@ -247,7 +246,7 @@ impl<'a> Plan<'a> {
         let path = folder.join(format!("{}.toml", node.name));
         let shown = path.display();
         let remedy = "delete that folder, or use another --output";
-        let text = fs::read_to_string(&path).ok();
+        let text = read_text(&path, super::files::TEXT_BYTES_MAX, comments::toml).ok();
         // A parser's error could quote a secret that the operator has added.
         let found = text.and_then(|text| text.parse::<toml::Table>().ok());
         let found = found.with_context(|| format!("{shown} is missing or invalid: {remedy}"))?;

@@ -1,6 +1,5 @@
 //! Nodes in containers, through `docker compose` or the older `docker-compose`.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, bail};
@@ -8,7 +7,9 @@ use tokio::process::Command;
 
 use super::{DrillNode, Fault, output};
 use crate::status::Access;
-use replicamq_config::{Address, Secret};
+use replicamq_config::{Address, Secret, TextError, comments, read_text};
+
+const ENV_FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The ports inside of the containers.
 const STOMP_PORT: &str = "61613";
@@ -131,8 +132,10 @@ fn broker_services(list: &str) -> Vec<String> {
 
 /// The token that compose takes from its .env file.
 fn token(file: &Path) -> anyhow::Result<Option<Secret>> {
-    let Ok(text) = fs::read_to_string(file) else {
-        return Ok(None);
+    let text = match read_text(file, ENV_FILE_BYTES_MAX, comments::hash_lines) {
+        Ok(text) => text,
+        Err(TextError::Unreadable(_)) => return Ok(None),
+        Err(error) => bail!("{}: {}", file.display(), error.with_hint()),
     };
     let value = text
         .lines()
@@ -145,6 +148,8 @@ fn token(file: &Path) -> anyhow::Result<Option<Secret>> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]
@@ -158,7 +163,7 @@ mod tests {
         let file = std::env::temp_dir().join(format!("replicamq-env-{}", std::process::id()));
         fs::write(
             &file,
-            "# ours\nSTOMP_PORT_1=7000\nREPLICAMQ_SECURITY_TOKEN='abc'\n",
+            b"\xef\xbb\xbfREPLICAMQ_SECURITY_TOKEN='abc'\n# f\xfcr uns\nSTOMP_PORT_1=7000\n",
         )
         .unwrap();
         let found = token(&file);
