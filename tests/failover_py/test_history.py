@@ -16,13 +16,15 @@ COUNT = 40_000
 
 
 @pytest.mark.long
-def test_a_replay_continues_on_the_next_master(new_cluster):
+@pytest.mark.parametrize("asked", ["replica", "master"])
+def test_a_replay_continues_on_the_next_master(new_cluster, asked):
     cluster = new_cluster(POLICY).start()
-    master, replica = cluster.serving(), cluster.replica()
+    master = cluster.serving()
+    node = master if asked == "master" else cluster.replica()
     with Bulk(master.stomp) as client:
         client.send(["/queue/q"] * COUNT)
     cluster.run("queue", "delete", "q")
-    command = [binary(), "history", "replay", "q", "--outcome", "purged", "--yes", "--config", replica.configuration]
+    command = [binary(), "history", "replay", "q", "--outcome", "purged", "--yes", "--config", node.configuration]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as replaying:
         until("the replay has begun", lambda: metric(master, "messages"))
         master.kill()
@@ -31,12 +33,14 @@ def test_a_replay_continues_on_the_next_master(new_cluster):
 
 
 @pytest.mark.long
-def test_a_purge_keeps_its_number_on_the_next_master(new_cluster):
+@pytest.mark.parametrize("asked", ["replica", "master"])
+def test_a_purge_keeps_its_number_on_the_next_master(new_cluster, asked):
     cluster = new_cluster(POLICY).start()
-    master, replica = cluster.serving(), cluster.replica()
+    master = cluster.serving()
+    node = master if asked == "master" else cluster.replica()
     with Bulk(master.stomp) as client:
         client.send(["/queue/q"] * COUNT)
-    command = [binary(), "queue", "purge", "q", "--config", replica.configuration]
+    command = [binary(), "queue", "purge", "q", "--config", node.configuration]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as purging:
         until("the purge has begun", lambda: metric(master, "history_entries"))
         master.kill()
