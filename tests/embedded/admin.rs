@@ -1,5 +1,7 @@
 //! Administration of an embedded broker, through the library and through its admin port.
 
+mod access;
+
 use replicamq::{Broker, Message};
 use replicamq_proto::admin::v1 as wire;
 use replicamq_proto::admin::v1::admin_client::AdminClient;

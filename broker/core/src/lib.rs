@@ -36,13 +36,13 @@ pub use api::cron::{Cron, CronError};
 pub use api::effect::{Delivery, Effect, LoadRequest, Note};
 pub use api::handover::{DrainStep, Unfinished};
 pub use api::ids::{ConnectionId, DeliveryId, Receipt, SubscriptionId, TransactionId};
-pub use api::operation::{Action, Operated, Operation, Progress};
+pub use api::operation::{Action, Operation, Progress};
 pub use api::refusal::{BranchFault, Refusal};
 pub use api::schedule::{Repeat, Schedule};
 pub use api::{admin, command::DurableRequest, effect::DurableTerms, history, jms, mqtt, network};
 pub use broker::{
-    Boot, BootError, Broker, DEAD_LETTER_COPY, DEAD_LETTER_HEADERS, DestinationStatus,
-    DurableStatus, ManagedDestination, WaitingStatus, unreplicated,
+    Boot, BootError, Broker, DEAD_LETTER_COPY, DEAD_LETTER_HEADERS, DestinationDetails,
+    DestinationStatus, DurableStatus, WaitingStatus, unreplicated,
 };
 pub use compatibility::{Compatibility, Difference};
 pub use keyspace::body::CHUNK_BYTES;

@@ -12,7 +12,7 @@ pub(crate) async fn stream(
     admin: &AdminHandle,
     message: MessageLocator,
 ) -> Result<Body, AdminError> {
-    let parts = admin.stream_body(message).await?;
+    let parts = admin.read_body(message).await?;
     Ok(Body::from_stream(parts.map_ok(|part| part.data)))
 }
 

@@ -56,11 +56,11 @@ impl HttpError {
 impl From<AdminError> for HttpError {
     fn from(error: AdminError) -> Self {
         let status = match &error {
-            _ if error.is_conflict() => StatusCode::CONFLICT,
             AdminError::Invalid(_) => StatusCode::BAD_REQUEST,
+            AdminError::Unauthenticated(_) => StatusCode::UNAUTHORIZED,
             AdminError::Denied(_) => StatusCode::FORBIDDEN,
             AdminError::NotFound(_) => StatusCode::NOT_FOUND,
-            AdminError::Refused(_) => StatusCode::CONFLICT,
+            AdminError::Refused(_) | AdminError::Conflict(_) => StatusCode::CONFLICT,
             AdminError::Unavailable(_) | AdminError::NotMaster(_) | AdminError::Forwarding(_) => {
                 StatusCode::SERVICE_UNAVAILABLE
             }

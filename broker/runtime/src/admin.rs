@@ -1,7 +1,7 @@
 //! Administration: queries and operations, and the adapters that offer them.
 //!
-//! [`AdminHandle`] holds the logic and forwards to the master. `grpc` and `library` only convert requests, results
-//! and errors.
+//! Every call is a row of the table in `calls`, and passes through `dispatch`. `grpc` and `library` only convert
+//! requests, results and errors.
 
 mod addresses;
 mod audit;
@@ -14,7 +14,9 @@ pub(crate) mod convert;
 pub(crate) mod definitions;
 #[cfg(feature = "rocksdb")]
 mod directory;
+mod dispatch;
 pub(crate) mod drift;
+mod forward;
 mod grpc;
 mod guard;
 mod handle;
@@ -33,11 +35,10 @@ mod site;
 mod source;
 mod tls;
 mod tokens;
+mod touched;
 mod transactions;
 
-use replicamq_core::{Decision, Operation, Progress, Xid};
 use replicamq_proto::admin::v1 as wire;
-use replicamq_quorum::NodeId;
 use tokio::sync::oneshot;
 
 pub use self::caller::{Caller, Role};
@@ -51,7 +52,6 @@ pub(crate) use self::reload::Reloads;
 pub(crate) use self::server::listen;
 pub use self::server::{HttpRoutes, PeerInfo};
 pub use self::source::{Host, Source, parse_authorization};
-pub(crate) use self::transactions::Decisions;
 
 /// Questions that wait for the node loop.
 pub(crate) const ASKED_MAX: usize = 64;
@@ -66,21 +66,6 @@ pub(crate) type Reply<T> = oneshot::Sender<Result<T, AdminError>>;
 #[derive(Debug)]
 pub(crate) enum Asked {
     Status(Reply<Answer>),
-    Transfer {
-        to: Option<NodeId>,
-        dry_run: bool,
-        force: bool,
-        answer: Reply<wire::TransferResponse>,
-    },
-    Operate {
-        operation: Operation,
-        operator: replicamq_core::history::Operator,
-        answer: Reply<Progress>,
-    },
-    Transactions {
-        decided: Option<(Xid, Decision)>,
-        answer: Reply<wire::TransactionsResponse>,
-    },
     Run(Job),
 }
 
@@ -99,9 +84,6 @@ impl Asked {
     pub(crate) fn fail(self, error: AdminError) {
         match self {
             Self::Status(answer) => drop(answer.send(Err(error))),
-            Self::Transfer { answer, .. } => drop(answer.send(Err(error))),
-            Self::Operate { answer, .. } => drop(answer.send(Err(error))),
-            Self::Transactions { answer, .. } => drop(answer.send(Err(error))),
             Self::Run(job) => job.0(Err(error)),
         }
     }

@@ -49,12 +49,7 @@ pub async fn start_frozen(sources: Embedded) -> Result<Broker, Error> {
 }
 
 /// Reloads this node's configuration, and logs the outcome. `user` names the cause in the audit log.
-pub async fn reload(broker: &Broker, user: &str) {
-    drop(reload_with_result(broker, user).await);
-}
-
-#[doc(hidden)]
-pub async fn reload_with_result(broker: &Broker, user: &str) -> ReloadResponse {
+pub async fn reload(broker: &Broker, user: &str) -> ReloadResponse {
     let admin = broker.admin().handle.acting_for(Caller::system(user, None));
     let request = ReloadRequest {
         local: true,

@@ -36,7 +36,7 @@ pub(crate) async fn end_startup_in_time() {
 
 /// Reloads after SIGHUP, and passes the result to `systemctl reload`.
 pub(crate) async fn reload(broker: &Broker, responder: Option<&Responder>) {
-    let reload = host::reload_with_result(broker, "SIGHUP");
+    let reload = host::reload(broker, "SIGHUP");
     let Some(responder) = responder else {
         return drop(reload.await);
     };

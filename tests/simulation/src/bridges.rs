@@ -265,7 +265,7 @@ impl Network {
             let world = &self.groups[from];
             let node = &world.nodes[world.master()?].process.as_ref()?.node;
             let is_committed = !node.has_uncommitted() && !node.broker()?.has_batch();
-            let durables = node.durables(None, usize::MAX);
+            let durables = node.broker()?.durables_after(None, usize::MAX);
             Some(is_committed && durables.iter().any(|one| one.client_id == client_id))
         };
         let mut hops = self.plan.topic_hops().into_iter();

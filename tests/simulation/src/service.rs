@@ -48,10 +48,7 @@ impl World {
             | ClientEffect::Hold { connection }
             | ClientEffect::Resume { connection } => *connection,
             ClientEffect::Deliver(delivery) => delivery.connection,
-            ClientEffect::Load(_)
-            | ClientEffect::Operated { .. }
-            | ClientEffect::Answered { .. }
-            | ClientEffect::Note(_) => return,
+            ClientEffect::Load(_) | ClientEffect::Answered { .. } | ClientEffect::Note(_) => return,
         };
         match &effect {
             _ if self.gateway.owns(connection) => self.checkers.bridged(&self.nodes[node], &effect),
@@ -76,7 +73,6 @@ impl World {
             | ClientEffect::MqttOpened { .. }
             | ClientEffect::Hold { .. }
             | ClientEffect::Resume { .. }
-            | ClientEffect::Operated { .. }
             | ClientEffect::Answered { .. }
             | ClientEffect::Load(_)
             | ClientEffect::Note(_) => {}

@@ -155,8 +155,10 @@ impl World {
     /// Nothing waits in any destination, nor to be stored.
     fn is_drained(&self, master: usize) -> bool {
         let process = self.nodes[master].process.as_ref();
-        let destinations = process.map(|process| process.node.destinations(None, usize::MAX));
-        let mut destinations = destinations.into_iter().flatten();
+        let broker = process.and_then(|process| process.node.broker());
+        let mut destinations = broker
+            .into_iter()
+            .flat_map(replicamq_core::Broker::destinations);
         let is_sealed = process.is_some_and(|process| process.node.seal_due_ms().is_none());
         is_sealed && destinations.all(|one| one.depth == 0 && one.in_flight == 0)
     }

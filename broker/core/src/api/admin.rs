@@ -8,10 +8,12 @@ use replicamq_proto::management::v1::{ConsumerStatistics, DurableStatistics};
 use replicamq_proto::store::v1::{BodyType, Message};
 
 use crate::api::address::DestinationKind;
-use crate::api::command::Peer;
+use crate::api::command::{Decision, Peer};
 use crate::api::ids::{ConnectionId, SubscriptionId};
+use crate::api::operation::{Operation, Progress};
 use crate::api::refusal::Refusal;
 pub use crate::keyspace::definitions::Revision;
+use crate::message::xid::Xid;
 
 /// The kind and name of a queue or topic.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -115,6 +117,10 @@ pub enum Request {
     },
     Create(Destination),
     Delete(Destination),
+    /// One step of an operation on a queue. The answer is [`Response::Progress`].
+    Operate(Box<Operation>),
+    /// Completes a prepared branch in place of its transaction manager, or forgets such a decision.
+    Decide(Xid, Decision),
     Close(ConnectionId),
     /// Reads a page of the messages that a topic stores. The answer is [`Response::Messages`].
     BrowseTopic {
@@ -190,6 +196,7 @@ pub enum Response {
     Exported(archive::ExportResponse),
     /// The number of objects that a change affected.
     Count(u64),
+    Progress(Progress),
     History(crate::history::Page),
 }
 
@@ -258,23 +265,6 @@ pub struct ScheduledJob {
     pub repeat: Option<u32>,
     pub cron: Option<String>,
     pub body_bytes: u64,
-}
-
-/// The numbers of a destination that are not in its `DestinationStatus`.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub struct DestinationDetails {
-    pub producers: usize,
-    pub expired: u64,
-    /// As in [`Response::Oldest`]; `None` if it takes a [`Request::Oldest`] to know.
-    pub oldest_ms: Option<u64>,
-    /// The minimum, average and maximum time from arrival to acknowledgement.
-    pub enqueue_times_ms: [f64; 3],
-    pub bytes_max: u64,
-    pub is_dead_letter_queue: bool,
-    /// For a queue with messages that consumers should take: the time since one left it under this master.
-    pub standstill_ms: u64,
-    /// The names of the reasons, with their counts.
-    pub removed: Vec<(&'static str, u64)>,
 }
 
 /// The numbers of a durable subscription that are not in its `DurableStatus`.

@@ -12,7 +12,6 @@ use crate::api::command::Peer;
 use crate::api::ids::{ConnectionId, DeliveryId, Receipt, SubscriptionId};
 use crate::api::mqtt::Opened;
 use crate::api::network::{BridgeEvent, BridgeNote};
-use crate::api::operation::Operated;
 use crate::api::refusal::Refusal;
 use crate::message::xid::Xid;
 
@@ -93,13 +92,6 @@ pub enum Effect {
     Resume {
         /// Whose input.
         connection: ConnectionId,
-    },
-    /// The answer to [`Broker::operate`](crate::Broker::operate).
-    Operated {
-        /// That of the operation.
-        token: u64,
-        /// How far it came, or why it cannot be done.
-        outcome: Operated,
     },
     /// The answer to [`Broker::request`](crate::Broker::request).
     Answered {

@@ -4,11 +4,6 @@
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConnectionId(pub u64);
 
-impl ConnectionId {
-    /// No connection: answers to operators go there.
-    pub const OPERATOR: Self = Self(u64::MAX);
-}
-
 /// A subscription, numbered by its session; unique within a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SubscriptionId(pub u64);

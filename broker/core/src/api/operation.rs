@@ -3,13 +3,13 @@
 //! Long work goes a page at a time: each answer tells where it ended, and whoever asked goes on from
 //! there, or stops. So nothing of it is lost with a master, and clients find their turn in between.
 
-use crate::api::refusal::Refusal;
+use crate::api::history::Operator;
 
 /// What is to be done, with messages from `from` to below `to`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Operation {
-    /// Echoed in [`Effect::Operated`](crate::Effect::Operated); never used twice.
-    pub token: u64,
+    /// Named in the history of the messages that the operation removes.
+    pub operator: Operator,
     /// Its address, or its name alone; that of a durable subscription where one is meant.
     pub queue: String,
     /// What.
@@ -72,6 +72,3 @@ pub struct Progress {
     /// There is nothing to go on with.
     pub is_done: bool,
 }
-
-/// What came of an operation.
-pub type Operated = Result<Progress, Refusal>;

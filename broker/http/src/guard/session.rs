@@ -42,8 +42,7 @@ struct Claims {
     id: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     token: Option<TokenLogin>,
-    /// The version of the definitions at the login. The built-in user cannot be disabled and has none, nor do the
-    /// cookies of releases before 0.5.0.
+    /// The version of the definitions at the login. The built-in user cannot be disabled and has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     version: Option<u64>,
 }

@@ -51,17 +51,11 @@ pub(super) async fn managed(
     all_pages!(admin.list_managed(request).destinations)
 }
 
-/// Empty if the master runs release 0.2.0.
 pub(super) async fn producers(
     admin: &AdminHandle,
 ) -> Result<Vec<wire::ProducerStatus>, AdminError> {
     let request = wire::ListProducersRequest::default();
-    let all: Result<_, AdminError> =
-        async { all_pages!(admin.list_producers(request).producers) }.await;
-    match all {
-        Err(error) if error.is_unimplemented() => Ok(Vec::new()),
-        all => all,
-    }
+    all_pages!(admin.list_producers(request).producers)
 }
 
 pub(super) async fn mqtt_sessions(

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use replicamq_transport::clock;
 
+use super::touched::Touched;
 use super::{AdminError, AdminHandle, Caller, Role};
 use crate::base::mutex::lock;
 
@@ -18,6 +19,77 @@ const UNFINISHED_MAX: usize = 256;
 
 /// Longer names and selectors are cut in the log.
 const TARGET_BYTES_MAX: usize = 1_024;
+
+/// The audit line of a call with the response `A`. A denial has the same action and object.
+pub(super) struct Audit<A> {
+    pub(super) action: &'static str,
+    pub(super) object: Object,
+    pub(super) record: Recorder<A>,
+}
+
+/// Logs the outcome of a call that was permitted.
+type Recorder<A> = Box<dyn FnOnce(&Steps, Change, Result<&A, &AdminError>) + Send>;
+
+#[derive(Debug)]
+pub(super) enum Object {
+    /// The first of the objects that the call touches.
+    Touched,
+    Named(String),
+}
+
+impl Object {
+    pub(super) fn describe(&self, touched: &[Touched]) -> String {
+        match self {
+            Self::Touched => touched.first().map(Touched::to_string).unwrap_or_default(),
+            Self::Named(name) => name.clone(),
+        }
+    }
+}
+
+impl<T: Into<String>> From<T> for Object {
+    fn from(name: T) -> Self {
+        Self::Named(name.into())
+    }
+}
+
+/// For a call that every role may make, and that changes nothing.
+pub(super) fn view<A: 'static>() -> Audit<A> {
+    denials("view", "the broker")
+}
+
+/// Only a denial is logged.
+pub(super) fn denials<A: 'static>(action: &'static str, object: impl Into<Object>) -> Audit<A> {
+    custom(action, object, |_, _, _| {})
+}
+
+/// Every call is logged, with the number of objects that it affected.
+pub(super) fn once<A: 'static>(
+    action: &'static str,
+    object: impl Into<Object>,
+    count: fn(&A) -> u64,
+) -> Audit<A> {
+    custom(action, object, move |_, change, answer| {
+        change.record(answer.map(count));
+    })
+}
+
+pub(super) fn custom<A>(
+    action: &'static str,
+    object: impl Into<Object>,
+    record: impl FnOnce(&Steps, Change, Result<&A, &AdminError>) + Send + 'static,
+) -> Audit<A> {
+    Audit {
+        action,
+        object: object.into(),
+        record: Box::new(record),
+    }
+}
+
+/// The object of a call that may be a dry run.
+pub(super) fn dry_run(is_dry_run: bool, object: &str) -> String {
+    let prefix = if is_dry_run { "(dry run) " } else { "" };
+    format!("{prefix}{object}").trim_end().to_owned()
+}
 
 /// A change that the caller may make.
 #[derive(Debug, Clone)]
@@ -186,7 +258,7 @@ impl AdminHandle {
         Ok(self.change(action, target))
     }
 
-    fn change(&self, action: &'static str, mut target: String) -> Change {
+    pub(super) fn change(&self, action: &'static str, mut target: String) -> Change {
         target.truncate(target.floor_char_boundary(TARGET_BYTES_MAX));
         Change {
             caller: Arc::clone(&self.caller),

@@ -1,50 +1,39 @@
-//! The `Backup` call: checks the caller, and passes the master's stream through a replica.
+//! The `Backup` call, for the stores that have files.
 
 #[cfg(feature = "rocksdb")]
 mod transfer;
 
-use futures::StreamExt;
 use futures::stream::BoxStream;
 use replicamq_config::StoreKind;
 use replicamq_proto::admin::v1 as wire;
 use tonic::Status;
 
-use super::audit::Change;
-use super::handle::forwarded;
-use super::{AdminError, AdminHandle, Role};
+use super::audit::{Audit, custom};
+use super::{AdminError, AdminHandle};
 
 /// Backups that one node sends at a time. Each keeps files on the disk that the store may no longer need.
 pub(super) const BACKUPS_MAX: usize = 4;
 
 pub(super) type BackupStream = BoxStream<'static, Result<wire::BackupResponse, Status>>;
 
+const ACTION: &str = "back up";
+const OBJECT: &str = "all messages";
+
+/// The master logs a backup that has begun when its stream ends.
+pub(super) fn audit() -> Audit<BackupStream> {
+    custom(ACTION, OBJECT, |_, change, opened| {
+        if let Err(error) = opened {
+            change.record(Err(error));
+        }
+    })
+}
+
 impl AdminHandle {
-    /// The master writes the audit line when the stream ends.
-    pub(super) async fn backup(
+    pub(super) async fn own_backup(
         &self,
-        request: wire::BackupRequest,
+        _: &wire::BackupRequest,
     ) -> Result<BackupStream, AdminError> {
-        let change = self.authorize(Role::Admin, "back up", "all messages".to_owned())?;
-        let opened = match self.own_backup(&change).await {
-            Err(AdminError::NotMaster(_)) if self.caller.via.is_some() => {
-                Err(AdminError::no_master())
-            }
-            Err(AdminError::NotMaster(master)) => self.masters_backup(&master, request).await,
-            opened => opened,
-        };
-        opened.inspect_err(|error| change.record(Err(error)))
-    }
-
-    async fn masters_backup(
-        &self,
-        master: &str,
-        request: wire::BackupRequest,
-    ) -> Result<BackupStream, AdminError> {
-        let (mut client, request) = self.to_master_patiently(master, request).await?;
-        Ok(forwarded(client.backup(request).await)?.boxed())
-    }
-
-    async fn own_backup(&self, change: &Change) -> Result<BackupStream, AdminError> {
+        let change = &self.change(ACTION, OBJECT.to_owned());
         let refusal = match self.config().store {
             StoreKind::Replicated | StoreKind::Shared => return self.send_checkpoint(change).await,
             StoreKind::Memory => {
@@ -59,7 +48,7 @@ impl AdminHandle {
 
     #[cfg(not(feature = "rocksdb"))]
     #[expect(clippy::unused_async, reason = "it stands in for an async method")]
-    async fn send_checkpoint(&self, _: &Change) -> Result<BackupStream, AdminError> {
+    async fn send_checkpoint(&self, _: &super::audit::Change) -> Result<BackupStream, AdminError> {
         unreachable!("these stores need the `rocksdb` feature")
     }
 }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use replicamq_config::Roles;
 use replicamq_core::Principal;
 
+use super::Source;
 use super::guard::ADMIN;
 use crate::auth::TokenLogin;
 
@@ -66,6 +67,8 @@ pub struct Caller {
     pub address: Option<SocketAddr>,
     /// Why this request may change nothing, whatever the role: it may have been forged by another web site.
     pub read_only: Option<&'static str>,
+    /// Set for a caller without credentials, who may not read or send messages, whatever the role.
+    pub(crate) anonymous: Option<Source>,
     /// The node that forwarded the request. Such a request is not forwarded again.
     pub(crate) via: Option<String>,
     /// The claims of the JWT with which the user logged in on this node.
@@ -83,6 +86,7 @@ impl Caller {
             role,
             address,
             read_only: None,
+            anonymous: None,
             via: None,
             token: None,
         }

@@ -1,192 +1,255 @@
-//! The table of administrative calls: the role that each needs, its audit line, and whether the master answers it.
+//! The table of administrative calls, with one row for each call of `admin.proto`.
 //!
-//! The first calls of the service have a `local` field and their own methods in `handle`, `query` and `operate`.
+//! The methods of [`AdminHandle`] and the gRPC service are generated from it, so a call without a complete row does
+//! not compile. [`dispatch`] enforces the rows.
 
 use futures::future::BoxFuture;
 use replicamq_proto::admin::v1 as wire;
+use replicamq_proto::admin::v1::admin_client::AdminClient;
+use replicamq_proto::archive::v1 as archive;
+use tonic::transport::Channel;
+use tonic::{Request, Status};
 
-use super::audit::Change;
-use super::handle::forwarded;
-use super::inspect::browsed_bytes_max;
-use super::{AdminError, AdminHandle, Role, budget};
+use super::Role::{Admin, Monitor, Operator};
+use super::audit::Object::Touched as TOUCHED;
+use super::audit::{denials, dry_run, once, view};
+use super::dispatch::Does::{Changes, Reads, Sends, Views};
+use super::dispatch::Place::{Master, MasterUnlessLocal, Receiver, SiteMaster};
+use super::dispatch::{ANYONE, Call, Row, dispatch};
+use super::forward::Received;
+use super::forward::Timeout::{self, Long, Quick, Reload, Site, Slow};
+use super::touched::{self, address, any, durable, named, named_or_any, none, session};
+use super::{
+    AdminError, AdminHandle, backup, definitions, handover, inspect, operate, reload, site,
+    transactions,
+};
 
-/// Passes the table to the macro `$then`. A row is the method, the method that answers on the master, the request, the
-/// response, and for a change its role, action, target and count.
-macro_rules! master_calls {
+/// Passes the table to the macro `$then`.
+///
+/// A row begins with the name in `admin.proto`, the public method, the method that answers, and their types. Its
+/// columns follow in brackets, as expressions of the request `it`: see [`Row`] and [`Call::TIMEOUT`].
+macro_rules! calls {
     ($then:ident) => {
         $then! {
-            list_destinations, own_list_destinations, ListDestinationsRequest, ListDestinationsResponse;
-            get_destination, own_get_destination, DestinationRequest, DestinationDetail;
-            explain, own_explain, ExplainRequest, Explanation;
-            totals, own_totals, TotalsRequest, BrokerTotals;
-            list_connections, own_list_connections, ListConnectionsRequest, ListConnectionsResponse;
-            list_consumers, own_list_consumers, ListConsumersRequest, ListConsumersResponse;
-            list_durables, own_list_durables, ListDurablesRequest, ListDurablesResponse;
-            browse, own_browse, BrowseRequest, BrowseResponse;
-            browse_durable, own_browse_durable, BrowseDurableRequest, BrowseDurableResponse;
-            get_message, own_get_message, GetMessageRequest, MessageDetail;
-            dead_letters, own_dead_letters, DeadLettersRequest, DeadLettersResponse;
-            list_scheduled, own_list_scheduled, ListScheduledRequest, ListScheduledResponse;
-            network, own_network, NetworkRequest, NetworkStatus;
-            list_mqtt_sessions, own_list_mqtt_sessions, ListMqttSessionsRequest, ListMqttSessionsResponse;
-            list_retained, own_list_retained, ListRetainedRequest, ListRetainedResponse;
-            get_managed, own_get_managed, DestinationRequest, DestinationStatus;
-            list_managed, own_list_managed, ListManagedRequest, ListDestinationsResponse;
-            list_producers, own_list_producers, ListProducersRequest, ListProducersResponse;
-            list_groups, own_list_groups, DestinationRequest, ListGroupsResponse;
-            browse_topic, own_browse_topic, BrowseTopicRequest, BrowseResponse;
-            find_message, own_find_message, FindMessageRequest, FindMessageResponse;
-            list_history, own_list_history, ListHistoryRequest, ListHistoryResponse;
-            list_histories, own_list_histories, ListHistoriesRequest, ListHistoriesResponse;
-            restorable, own_restorable, RestorableRequest, RestorableResponse;
-            replay_history, own_replay_history, ChangeHistoryRequest, ChangeHistoryResponse,
-                Operator "replay history" |one| audited(&super::inspect::history_target(one), one.dry_run), |done| step_count(done);
-            erase_history, own_erase_history, ChangeHistoryRequest, ChangeHistoryResponse,
-                Admin "erase history" |one| audited(&super::inspect::history_target(one), one.dry_run), |done| step_count(done);
-            get_definitions, own_get_definitions, GetDefinitionsRequest, GetDefinitionsResponse;
-            list_definitions, own_list_definitions, ListDefinitionsRequest, ListDefinitionsResponse;
-            apply_definitions, own_apply_definitions, ApplyDefinitionsRequest, DefinitionsUpdate,
-                Admin "apply definitions" |one| audited(&one.file_name, one.dry_run), |done| done.changes.len() as u64;
-            edit_definition, own_edit_definition, EditDefinitionRequest, DefinitionsUpdate,
-                Admin "edit definition" |one| audited(&format!("{} {}", one.kind, one.name), one.dry_run), |done| done.changes.len() as u64;
-            restore_definitions, own_restore_definitions, RestoreDefinitionsRequest, DefinitionsUpdate,
-                Admin "restore definitions" |one| audited(&format!("version {}", one.version), one.dry_run), |done| done.changes.len() as u64;
-            adopt_definitions, own_adopt_definitions, AdoptDefinitionsRequest, DefinitionsUpdate,
-                Admin "adopt definitions" |one| audited("the master's files", one.dry_run), |done| done.changes.len() as u64;
-            remove_groups, own_remove_groups, RemoveGroupsRequest, Affected,
-                Operator "remove message groups" |one| format!("/{}/{}", one.kind, one.name), |done| done.count;
-            reset_statistics, own_reset_statistics, ResetStatisticsRequest, Affected,
-                Operator "reset statistics" |one| format!("{} {}", one.kind, one.name), |done| done.count;
-            remove_durable_message, own_remove_durable_message, RemoveDurableMessageRequest, Affected,
-                Operator "delete messages" |one| format!("{} of {}:{}", one.id, one.client_id, one.name), |done| done.count;
-            send, own_send, SendRequest, SendResponse,
-                Operator "send" |one| format!("/{}/{}", one.kind, one.name), |_| 1;
-            create_destination, own_create_destination, DestinationRequest, Affected,
-                Operator "create destination" |one| format!("/{}/{}", one.kind, one.name), |done| done.count;
-            delete_destination, own_delete_destination, DestinationRequest, Affected,
-                Admin "delete destination" |one| format!("/{}/{}", one.kind, one.name), |done| done.count;
-            close_connection, own_close_connection, CloseConnectionRequest, Affected,
-                Operator "close connection" |one| one.id.to_string(), |done| done.count;
-            create_durable, own_create_durable, CreateDurableRequest, Affected,
-                Operator "create durable subscription" |one| format!("{}:{}", one.client_id, one.name), |done| done.count;
-            purge_durable, own_purge_durable, PurgeDurableRequest, PurgeDurableResponse,
-                Operator "purge durable subscription" |one| audited(&super::inspect::purge_target(one), one.dry_run), |done| done.count;
-            delete_scheduled, own_delete_scheduled, DeleteScheduledRequest, Affected,
-                Operator "delete scheduled" |one| if one.all { "all".to_owned() } else { one.id.clone() }, |done| done.count;
-            delete_mqtt_session, own_delete_mqtt_session, DeleteMqttSessionRequest, Affected,
-                Admin "delete MQTT session" |one| one.client_id.clone(), |done| done.count;
-            delete_mqtt_subscription, own_delete_mqtt_subscription, DeleteMqttSubscriptionRequest, Affected,
-                Admin "delete durable subscription" |one| format!("{} of {}", one.filter, one.client_id), |done| done.count;
-            delete_retained, own_delete_retained, DeleteRetainedRequest, Affected,
-                Operator "delete retained" |one| format!("{}{}", one.topic, one.name), |done| done.count;
-            hand_over, own_hand_over, HandOverRequest, HandOverResponse,
-                Admin "transfer master" |one| if one.to.is_empty() { "any replica".to_owned() } else { one.to.clone() }, |_| 1;
-            release_peer, own_release_peer, ReleasePeerRequest, Affected,
-                Admin "release peer" |one| one.broker.clone(), |done| done.count;
+            |admin, it|
+            // [what it does, lowest role, destinations, where it is answered, timeout, audit line]
+
+            // The node and its cluster.
+            Status status own_status(wire::StatusRequest) -> wire::StatusResponse
+                [Views, Monitor, any(), Receiver, Quick, view()]
+            Health health own_health(wire::HealthRequest) -> wire::HealthResponse
+                [Views, ANYONE, none(), Receiver, Quick, view()]
+            History history own_history(wire::HistoryRequest) -> wire::HistoryResponse
+                [Views, Monitor, named_or_any(&it.kind, &it.name), Receiver, Quick, view()]
+            CopyHistory copy_history own_copy_history(wire::CopyHistoryRequest) -> wire::CopyHistoryResponse
+                [Views, Monitor, any(), Receiver, Quick, view()]
+            Totals totals own_totals(wire::TotalsRequest) -> wire::BrokerTotals
+                [Views, Monitor, any(), Master, Slow, view()]
+            Reload reload own_reload(wire::ReloadRequest) -> wire::ReloadResponse
+                [Changes, Admin, none(), Receiver, Reload, reload::audit(*it)]
+            Transfer transfer own_transfer(wire::TransferRequest) -> wire::TransferResponse
+                [if it.dry_run { Views } else { Changes }, if it.dry_run { Monitor } else { Admin }, none(),
+                 MasterUnlessLocal(|it| &mut it.local), Quick, if it.dry_run { view() } else { handover::audit(&it.to) }]
+            HandOver hand_over own_hand_over(wire::HandOverRequest) -> wire::HandOverResponse
+                [Changes, Admin, none(), Master, Long, handover::audit(&it.to)]
+            ChangeSite change_site own_change_site(wire::ChangeSiteRequest) -> wire::ChangeSiteResponse
+                [Changes, Admin, none(), SiteMaster, Site, site::audit(admin, site::action_name(it.action()), it)]
+            ForceSwitchover force_switchover own_force_switchover(wire::ChangeSiteRequest) -> wire::ChangeSiteResponse
+                [Changes, Admin, none(), SiteMaster, Site, site::audit(admin, "force switchover", it)]
+            YieldSite yield_site own_yield_site(wire::ChangeSiteRequest) -> wire::ChangeSiteResponse
+                [Changes, Admin, none(), SiteMaster, Site, site::audit(admin, "yield site", it)]
+            Network network own_network(wire::NetworkRequest) -> wire::NetworkStatus
+                [Views, Monitor, any(), Master, Slow, view()]
+            ReleasePeer release_peer own_release_peer(wire::ReleasePeerRequest) -> wire::Affected
+                [Changes, Admin, any(), Master, Slow, once("release peer", &*it.broker, |done| done.count)]
+
+            // Destinations.
+            Destinations destinations own_destinations(wire::DestinationsRequest) -> wire::DestinationsResponse
+                [Views, Monitor, any(), MasterUnlessLocal(|it| &mut it.local), Quick, view()]
+            ListDestinations list_destinations own_list_destinations(wire::ListDestinationsRequest) -> wire::ListDestinationsResponse
+                [Views, Monitor, any(), Master, Slow, view()]
+            GetDestination get_destination own_get_destination(wire::DestinationRequest) -> wire::DestinationDetail
+                [Views, Monitor, named(&it.kind, &it.name), Master, Slow, view()]
+            ListManaged list_managed own_list_managed(wire::ListManagedRequest) -> wire::ListDestinationsResponse
+                [Views, Monitor, any(), Master, Slow, view()]
+            GetManaged get_managed own_get_managed(wire::DestinationRequest) -> wire::DestinationStatus
+                [Views, Monitor, named(&it.kind, &it.name), Master, Slow, view()]
+            CreateDestination create_destination own_create_destination(wire::DestinationRequest) -> wire::Affected
+                [Changes, Operator, named(&it.kind, &it.name), Master, Slow, once("create destination", TOUCHED, |done| done.count)]
+            DeleteDestination delete_destination own_delete_destination(wire::DestinationRequest) -> wire::Affected
+                [Changes, Admin, named(&it.kind, &it.name), Master, Slow, once("delete destination", TOUCHED, |done| done.count)]
+            Operate operate own_operate(wire::OperateRequest) -> wire::OperateResponse
+                [if it.dry_run { Views } else { Changes }, operate::role(it), touched::operated(it),
+                 MasterUnlessLocal(|it| &mut it.local), Quick, operate::audit(it)]
+            ResetStatistics reset_statistics own_reset_statistics(wire::ResetStatisticsRequest) -> wire::Affected
+                [Changes, Operator, touched::statistics(it), Master, Slow,
+                 once("reset statistics", format!("{} {}", it.kind, it.name), |done| done.count)]
+            // The name of a group is a header of its messages.
+            ListGroups list_groups own_list_groups(wire::DestinationRequest) -> wire::ListGroupsResponse
+                [Reads, Monitor, named(&it.kind, &it.name), Master, Slow, view()]
+            RemoveGroups remove_groups own_remove_groups(wire::RemoveGroupsRequest) -> wire::Affected
+                [Changes, Operator, named(&it.kind, &it.name), Master, Slow, once("remove message groups", TOUCHED, |done| done.count)]
+
+            // Messages.
+            Browse browse own_browse(wire::BrowseRequest) -> wire::BrowseResponse
+                [Reads, Monitor, address(&it.queue), Master, Slow, view()]
+            BrowseTopic browse_topic own_browse_topic(wire::BrowseTopicRequest) -> wire::BrowseResponse
+                [Reads, Monitor, touched::browsed_topic(it), Master, Slow, view()]
+            GetMessage get_message own_get_message(wire::GetMessageRequest) -> wire::MessageDetail
+                [Reads, Monitor, it.message.as_ref().map_or_else(any, touched::located), Master, Slow, view()]
+            ReadBody read_body own_read_body(wire::MessageLocator) -> super::inspect::BodyStream
+                [Reads, Operator, touched::located(it), Master, Slow, denials("read a message body", &*it.name)]
+            FindMessage find_message own_find_message(wire::FindMessageRequest) -> wire::FindMessageResponse
+                [Reads, Monitor, any(), Master, Slow, view()]
+            DeadLetters dead_letters own_dead_letters(wire::DeadLettersRequest) -> wire::DeadLettersResponse
+                [Reads, Monitor, address(&it.queue), Master, Slow, view()]
+            Send send own_send(wire::SendRequest) -> wire::SendResponse
+                [Sends, Operator, named(&it.kind, &it.name), Master, Slow, once("send", TOUCHED, |_| 1)]
+            ListScheduled list_scheduled own_list_scheduled(wire::ListScheduledRequest) -> wire::ListScheduledResponse
+                [Views, Monitor, any(), Master, Slow, view()]
+            DeleteScheduled delete_scheduled own_delete_scheduled(wire::DeleteScheduledRequest) -> wire::Affected
+                [Changes, Operator, if it.all { any() } else { touched::job(&it.id) }, Master, Slow,
+                 once("delete scheduled", TOUCHED, |done| done.count)]
+            Transactions transactions own_transactions(wire::TransactionsRequest) -> wire::TransactionsResponse
+                [if it.xid.is_empty() { Views } else { Changes }, if it.xid.is_empty() { Monitor } else { Admin }, any(),
+                 MasterUnlessLocal(|it| &mut it.local), Quick, transactions::audit(it)]
+
+            // Clients.
+            ListConnections list_connections own_list_connections(wire::ListConnectionsRequest) -> wire::ListConnectionsResponse
+                [Views, Monitor, any(), Master, Slow, view()]
+            CloseConnection close_connection own_close_connection(wire::CloseConnectionRequest) -> wire::Affected
+                [Changes, Operator, any(), Master, Slow, once("close connection", it.id.to_string(), |done| done.count)]
+            ListConsumers list_consumers own_list_consumers(wire::ListConsumersRequest) -> wire::ListConsumersResponse
+                [Views, Monitor, named_or_any(&it.kind, &it.name), Master, Slow, view()]
+            ListProducers list_producers own_list_producers(wire::ListProducersRequest) -> wire::ListProducersResponse
+                [Views, Monitor, any(), Master, Slow, view()]
+
+            // Durable subscriptions.
+            Durables durables own_durables(wire::DurablesRequest) -> wire::DurablesResponse
+                [Views, Monitor, any(), MasterUnlessLocal(|it| &mut it.local), Quick, view()]
+            ListDurables list_durables own_list_durables(wire::ListDurablesRequest) -> wire::ListDurablesResponse
+                [Views, Monitor, any(), Master, Slow, view()]
+            CreateDurable create_durable own_create_durable(wire::CreateDurableRequest) -> wire::Affected
+                [Changes, Operator, [durable(&it.client_id, &it.name), named("topic", &it.topic)].concat(), Master, Slow,
+                 once("create durable subscription", TOUCHED, |done| done.count)]
+            BrowseDurable browse_durable own_browse_durable(wire::BrowseDurableRequest) -> wire::BrowseDurableResponse
+                [Reads, Monitor, durable(&it.client_id, &it.name), Master, Slow, view()]
+            PurgeDurable purge_durable own_purge_durable(wire::PurgeDurableRequest) -> wire::PurgeDurableResponse
+                [Changes, Operator, durable(&it.client_id, &it.name), Master, Slow,
+                 once("purge durable subscription", dry_run(it.dry_run, &inspect::purge_target(it)), |done| done.count)]
+            RemoveDurableMessage remove_durable_message own_remove_durable_message(wire::RemoveDurableMessageRequest) -> wire::Affected
+                [Changes, Operator, durable(&it.client_id, &it.name), Master, Slow,
+                 once("delete messages", format!("{} of {}:{}", it.id, it.client_id, it.name), |done| done.count)]
+
+            // MQTT.
+            ListMqttSessions list_mqtt_sessions own_list_mqtt_sessions(wire::ListMqttSessionsRequest) -> wire::ListMqttSessionsResponse
+                [Views, Monitor, any(), Master, Slow, view()]
+            DeleteMqttSession delete_mqtt_session own_delete_mqtt_session(wire::DeleteMqttSessionRequest) -> wire::Affected
+                [Changes, Admin, session(&it.client_id), Master, Slow, once("delete MQTT session", TOUCHED, |done| done.count)]
+            DeleteMqttSubscription delete_mqtt_subscription own_delete_mqtt_subscription(wire::DeleteMqttSubscriptionRequest) -> wire::Affected
+                [Changes, Admin, session(&it.client_id), Master, Slow,
+                 once("delete durable subscription", format!("{} of {}", it.filter, it.client_id), |done| done.count)]
+            ListRetained list_retained own_list_retained(wire::ListRetainedRequest) -> wire::ListRetainedResponse
+                [Reads, Monitor, any(), Master, Slow, view()]
+            DeleteRetained delete_retained own_delete_retained(wire::DeleteRetainedRequest) -> wire::Affected
+                [Changes, Operator, inspect::retained_name(it).map_or_else(|_| any(), |name| named("topic", &name)), Master, Slow,
+                 once("delete retained", format!("{}{}", it.topic, it.name), |done| done.count)]
+
+            // The history of messages.
+            ListHistories list_histories own_list_histories(wire::ListHistoriesRequest) -> wire::ListHistoriesResponse
+                [Views, Monitor, any(), Master, Slow, view()]
+            Restorable restorable own_restorable(wire::RestorableRequest) -> wire::RestorableResponse
+                [Views, Monitor, touched::restorable(it), Master, Slow, view()]
+            ListHistory list_history own_list_history(wire::ListHistoryRequest) -> wire::ListHistoryResponse
+                [Reads, Monitor, touched::history(it.filter.as_ref(), ""), Master, Slow, view()]
+            ReplayHistory replay_history own_replay_history(wire::ChangeHistoryRequest) -> wire::ChangeHistoryResponse
+                [Sends, Operator, touched::history(it.filter.as_ref(), &it.to), Master, Slow, inspect::history_audit("replay history", it)]
+            EraseHistory erase_history own_erase_history(wire::ChangeHistoryRequest) -> wire::ChangeHistoryResponse
+                [Changes, Admin, touched::history(it.filter.as_ref(), ""), Master, Slow, inspect::history_audit("erase history", it)]
+
+            // Backups, exports and imports.
+            Backup backup own_backup(wire::BackupRequest) -> super::backup::BackupStream
+                [Reads, Admin, any(), Master, Slow, backup::audit()]
+            ListTargets list_targets own_list_targets(archive::ListTargetsRequest) -> archive::ListTargetsResponse
+                [Reads, Admin, any(), Master, Slow, denials("export", "the list of destinations")]
+            Export export own_export(archive::ExportRequest) -> archive::ExportResponse
+                [Reads, Admin, touched::archived(it.target.as_ref()), Master, Slow, inspect::export_audit(it)]
+            ExportBody export_body own_export_body(archive::ExportBodyRequest) -> archive::ExportBodyResponse
+                [Reads, Admin, any(), Master, Slow, denials("export", "a message body")]
+            Import import own_import(archive::ImportRequest) -> archive::ImportResponse
+                [Sends, Admin, touched::archived(it.target.as_ref()), Master, Slow, inspect::import_audit(it)]
+            ImportBody import_body own_import_body(archive::ImportBodyRequest) -> archive::ImportBodyResponse
+                [Sends, Admin, any(), Master, Slow, denials("import", "a message body")]
+
+            // Users, rules and policies.
+            Explain explain own_explain(wire::ExplainRequest) -> wire::Explanation
+                [Views, Admin, address(&it.destination), Master, Slow, denials("explain", &*it.destination)]
+            GetDefinitions get_definitions own_get_definitions(wire::GetDefinitionsRequest) -> wire::GetDefinitionsResponse
+                [Views, Admin, any(), Master, Slow, denials("view definitions", "all")]
+            ListDefinitions list_definitions own_list_definitions(wire::ListDefinitionsRequest) -> wire::ListDefinitionsResponse
+                [Views, if definitions::calls::is_public(&it.kind) { Monitor } else { Admin }, any(), Master, Slow,
+                 denials("view definitions", &*it.kind)]
+            FollowDefinitions follow_definitions own_follow_definitions(wire::FollowDefinitionsRequest) -> wire::FollowDefinitionsResponse
+                [Views, Admin, any(), Receiver, Slow, denials("fetch", "the definitions")]
+            ApplyDefinitions apply_definitions own_apply_definitions(wire::ApplyDefinitionsRequest) -> wire::DefinitionsUpdate
+                [Changes, Admin, any(), Master, Long,
+                 once("apply definitions", dry_run(it.dry_run, &it.file_name), |done| done.changes.len() as u64)]
+            EditDefinition edit_definition own_edit_definition(wire::EditDefinitionRequest) -> wire::DefinitionsUpdate
+                [Changes, Admin, any(), Master, Slow,
+                 once("edit definition", dry_run(it.dry_run, &format!("{} {}", it.kind, it.name)), |done| done.changes.len() as u64)]
+            RestoreDefinitions restore_definitions own_restore_definitions(wire::RestoreDefinitionsRequest) -> wire::DefinitionsUpdate
+                [Changes, Admin, any(), Master, Slow,
+                 once("restore definitions", dry_run(it.dry_run, &format!("version {}", it.version)), |done| done.changes.len() as u64)]
+            AdoptDefinitions adopt_definitions own_adopt_definitions(wire::AdoptDefinitionsRequest) -> wire::DefinitionsUpdate
+                [Changes, Admin, any(), Master, Long,
+                 once("adopt definitions", dry_run(it.dry_run, "the master's files"), |done| done.changes.len() as u64)]
         }
     };
 }
-pub(super) use master_calls;
+pub(super) use calls;
 
-/// The target in the audit line of a call that may be a dry run.
-fn audited(target: &str, dry_run: bool) -> String {
-    let prefix = if dry_run { "(dry run) " } else { "" };
-    format!("{prefix}{target}").trim_end().to_owned()
-}
+macro_rules! define {
+    (|$admin:ident, $it:ident| $($call:ident $name:ident $own:ident($request:ty) -> $response:ty
+        [$does:expr, $role:expr, $touches:expr, $place:expr, $timeout:expr, $audit:expr])+) => {
+        /// A type for each call.
+        pub(super) mod rpc {
+            $(pub(in crate::admin) struct $call;)+
+        }
 
-/// A step that has changed nothing gets no audit line, unless it is the last.
-fn step_count(step: &wire::ChangeHistoryResponse) -> Option<u64> {
-    (step.count > 0 || step.next.is_none()).then_some(step.count)
-}
+        $(impl Call for rpc::$call {
+            type Request = $request;
+            type Response = $response;
 
-macro_rules! methods {
-    ($($name:ident, $own:ident, $request:ident, $response:ident
-        $(, $role:ident $action:literal |$one:ident| $target:expr, |$done:pat_param| $count:expr)?;)+) => {
+            const TIMEOUT: Timeout = $timeout;
+
+            fn row($admin: &AdminHandle, $it: &$request) -> Row<Self> {
+                let _ = ($admin, $it);
+                Row { does: $does, role: $role.into(), touches: $touches, place: $place, audit: $audit }
+            }
+
+            fn answer<'a>(admin: &'a AdminHandle, request: &'a $request) -> BoxFuture<'a, Result<$response, AdminError>> {
+                Box::pin(admin.$own(request))
+            }
+
+            fn send(mut client: AdminClient<Channel>, request: Request<$request>) -> BoxFuture<'static, Result<$response, Status>> {
+                Box::pin(async move { Ok(client.$name(request).await?.into_inner().received()) })
+            }
+        })+
+
         impl AdminHandle {$(
-            /// The call of this name in `admin.proto`.
-            pub async fn $name(&self, request: wire::$request) -> Result<wire::$response, AdminError> {
-                // Every crate that awaits an `async fn` compiles it again, but not the boxed future behind it.
-                fn start(admin: &AdminHandle, request: wire::$request) -> BoxFuture<'_, Result<wire::$response, AdminError>> {
-                    Box::pin(async move {
-                        let change: &[Change] = &[$({
-                            let $one = &request;
-                            admin.authorize(Role::$role, $action, $target)?
-                        })?];
-                        admin.require_role()?;
-                        let answer = match admin.$own(&request).await {
-                            Err(AdminError::NotMaster(_)) if admin.caller.via.is_some() => Err(AdminError::no_master()),
-                            Err(AdminError::NotMaster(master)) => match admin.to_master_for(stringify!($name), &master, request).await {
-                                Ok((mut client, request)) => forwarded(client.$name(request).await),
-                                Err(error) => Err(error),
-                            },
-                            answer => answer,
-                        };
-                        let count = None::<fn(&wire::$response) -> Option<u64>>$(.or(Some(|$done| Option::<u64>::from($count))))?;
-                        if let ([change], Some(count)) = (change, count)
-                            && let Some(outcome) = answer.as_ref().map(count).transpose()
-                        {
-                            change.record(outcome);
-                        }
-                        answer
-                    })
-                }
-                start(self, request).await
+            #[doc = concat!("The call `", stringify!($call), "` in `admin.proto`.")]
+            pub fn $name(&self, request: $request) -> BoxFuture<'_, Result<$response, AdminError>> {
+                dispatch::<rpc::$call>(self, request)
             }
         )+}
+
+        /// Whether the call of this name admits an empty request from a caller without a role.
+        pub(super) fn is_public(admin: &AdminHandle, name: &str) -> bool {
+            match name {
+                $(stringify!($call) => rpc::$call::row(admin, &<$request>::default()).role.is_none(),)+
+                _ => false,
+            }
+        }
     };
 }
-master_calls!(methods);
-
-impl AdminHandle {
-    /// Leaves the bodies out for a monitor, and reserves memory for the response.
-    pub(super) async fn permitted_page(
-        &self,
-        mut request: wire::BrowseRequest,
-    ) -> wire::BrowseRequest {
-        if !self.caller.has(Role::Operator) {
-            request.body_bytes_max = 0;
-        }
-        // A replica needs the memory too, for the answer of the master.
-        budget::reserve_response(browsed_bytes_max(&request)).await;
-        request
-    }
-
-    /// The call of this name in `admin.proto`. It needs no role.
-    pub async fn health(
-        &self,
-        request: wire::HealthRequest,
-    ) -> Result<wire::HealthResponse, AdminError> {
-        Ok(self.own_health(request).await)
-    }
-
-    /// The call of this name in `admin.proto`.
-    #[expect(clippy::unused_async, reason = "all calls have the same form")]
-    pub async fn history(
-        &self,
-        request: wire::HistoryRequest,
-    ) -> Result<wire::HistoryResponse, AdminError> {
-        self.require_role()?;
-        self.own_history(request)
-    }
-
-    /// The call of this name in `admin.proto`.
-    pub async fn reload(
-        &self,
-        request: wire::ReloadRequest,
-    ) -> Result<wire::ReloadResponse, AdminError> {
-        let scope = if request.local {
-            "this node"
-        } else {
-            "all nodes"
-        };
-        let change = self.authorize(Role::Admin, "reload", scope.to_owned())?;
-        let answer = self.own_reload(&request).await;
-        let reloaded = answer.nodes.iter().filter(|node| node.error.is_empty());
-        match reloaded.count() {
-            _ if request.dry_run => {}
-            0 => change.record(Err(&AdminError::Refused("no node was reloaded".to_owned()))),
-            count => change.record(Ok(count as u64)),
-        }
-        Ok(answer)
-    }
-}
+calls!(define);

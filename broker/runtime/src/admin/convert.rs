@@ -1,7 +1,7 @@
 //! What is told of nodes, destinations and clients, in the words of the wire.
 
 use replicamq_config::MemberRole;
-use replicamq_core::{DestinationKind, DestinationStatus, DurableStatus, Peer};
+use replicamq_core::{Broker, DestinationKind, DestinationStatus, DurableStatus, Peer};
 use replicamq_node::Node;
 use replicamq_proto::admin::v1 as wire;
 use replicamq_quorum::{NodeId, Role};
@@ -109,7 +109,7 @@ pub(super) fn durable(status: DurableStatus) -> wire::DurableStatus {
 }
 
 pub(crate) fn waiting(node: &Node) -> Vec<wire::WaitingProducer> {
-    let waiting = node.waiting().into_iter();
+    let waiting = node.broker().into_iter().flat_map(Broker::waiting);
     let waiting = waiting.map(|status| {
         let Peer { user, address, .. } = status.peer;
         wire::WaitingProducer {
@@ -124,6 +124,11 @@ pub(crate) fn waiting(node: &Node) -> Vec<wire::WaitingProducer> {
         }
     });
     waiting.collect()
+}
+
+/// The counters of removed messages; empty unless the node serves clients.
+pub(crate) fn removed(node: &Node) -> &[replicamq_core::Discarded] {
+    node.broker().map_or(&[], Broker::removed)
 }
 
 pub(crate) fn removal_count((reason, count): (&str, u64)) -> wire::DiscardCount {

@@ -1,7 +1,7 @@
 //! Users, rules and policies that belong to the cluster instead of a node's files.
 
 mod basis;
-mod calls;
+pub(super) mod calls;
 mod copy;
 mod files;
 mod follow;

@@ -82,7 +82,7 @@ impl Guard {
         self.settings().tokens.first().cloned()
     }
 
-    /// Whether gRPC calls need no credentials, as in release 0.1.0 without a token.
+    /// Whether gRPC calls need no credentials, except to read or send messages.
     pub(super) fn is_open(&self) -> bool {
         let settings = self.settings();
         settings.tokens.is_empty() && !settings.requires_login
@@ -221,6 +221,12 @@ impl Guard {
         if refusals.allow(&from, clock::monotonic_ms()) {
             tracing::warn!(target: "audit", from, action = "login", "{text}");
         }
+    }
+
+    /// Logs the refusal of a request without credentials, and returns the reason.
+    pub(super) fn refuse_anonymous(&self, source: Source) -> String {
+        self.log_refusal(source, "refused an admin request without a login");
+        format!("a login is required. {}", self.login_hint())
     }
 
     pub(super) fn session_key(&self) -> [u8; 32] {

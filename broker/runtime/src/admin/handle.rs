@@ -1,47 +1,22 @@
-//! Passes administrative requests to the node loop, or to the master if another node has that role.
+//! The handle for administrative calls: its caller, its errors, and its access to the node loop.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use futures::future::BoxFuture;
-use prost::Message;
 use replicamq_config::Config;
 use replicamq_core::{ClientKind, Peer, Principal};
 use replicamq_panics::inherit;
-use replicamq_proto::admin::v1 as wire;
-use replicamq_proto::admin::v1::admin_client::AdminClient;
-use replicamq_quorum::NodeId;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
-use tonic::metadata::MetadataValue;
-use tonic::transport::Channel;
-use tonic::{Code, Request, Response, Status};
+use tonic::{Code, Status};
 
 use super::audit::Steps;
 use super::definitions::Effective;
-use super::grpc::{CALLER, TOKEN};
 use super::guard::Guard;
 use super::reload::Reloader;
-use super::tls::{self, PeerTrust};
-use super::{Asked, Caller, Job, Monitor, NodeLoop, Reply, Role, Source, transactions};
+use super::tls::PeerTrust;
+use super::{Asked, Caller, Job, Monitor, NodeLoop, Reply, Source};
 use crate::auth::{Authenticator, LoginError};
 use crate::progress::State;
 use crate::{Connection, Error};
-
-/// How long a replica waits for the master's answer.
-const MASTER_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The same for calls that read messages or wait for a commit.
-const SLOW_CALL_TIMEOUT: Duration = Duration::from_secs(10);
-
-/// The calls that may hash thousands of passwords, and the same limit for them.
-const HASHING_CALLS: [&str; 2] = ["apply_definitions", "adopt_definitions"];
-const HASHING_CALL_TIMEOUT: Duration = Duration::from_mins(10);
-
-/// The largest answer: tens of thousands of destinations.
-const ANSWER_BYTES_MAX: usize = 64 << 20;
-
-/// A connection to a node, and the request to send on it.
-type Call<T> = (AdminClient<Channel>, Request<T>);
 
 /// Why an administrative request failed.
 #[derive(Debug, thiserror::Error)]
@@ -55,6 +30,12 @@ pub enum AdminError {
     /// The object of the request does not exist.
     #[error("{0}")]
     NotFound(String),
+    /// The request was based on a version that is not the current one.
+    #[error("{0}")]
+    Conflict(String),
+    /// The request needs a login, and the caller has none.
+    #[error("{0}")]
+    Unauthenticated(String),
     /// The caller lacks the right.
     #[error("{0}")]
     Denied(String),
@@ -73,22 +54,6 @@ impl AdminError {
     pub(crate) fn no_master() -> Self {
         Self::Unavailable("no master is serving clients: try again".to_owned())
     }
-
-    pub(crate) fn conflict(reason: String) -> Self {
-        Self::Forwarding(Box::new(Status::aborted(reason)))
-    }
-
-    /// Whether the request was based on a version that is no longer current.
-    #[doc(hidden)]
-    pub fn is_conflict(&self) -> bool {
-        matches!(self, Self::Forwarding(status) if status.code() == Code::Aborted)
-    }
-
-    /// Whether the master runs a release that lacks the call.
-    #[doc(hidden)]
-    pub fn is_unimplemented(&self) -> bool {
-        matches!(self, Self::Forwarding(status) if status.code() == Code::Unimplemented)
-    }
 }
 
 impl From<Status> for AdminError {
@@ -98,6 +63,7 @@ impl From<Status> for AdminError {
             Code::InvalidArgument => Self::Invalid(message),
             Code::FailedPrecondition => Self::Refused(message),
             Code::NotFound => Self::NotFound(message),
+            Code::Aborted => Self::Conflict(message),
             Code::PermissionDenied => Self::Denied(message),
             Code::Unavailable => Self::Unavailable(message),
             Code::Unimplemented => Self::Forwarding(Box::new(Status::unimplemented(
@@ -115,8 +81,8 @@ impl From<Status> for AdminError {
 
 /// The queries and operations of a node, on behalf of one caller. It works on every node, and needs a tokio runtime.
 ///
-/// Each method checks the caller's role and writes the audit line. A request with `local` set is never forwarded.
-/// Forwarded requests have it set, or name the forwarding node, so they cannot loop.
+/// The method of each call checks the caller, forwards to the master and writes the audit line, as its row in the
+/// table of calls prescribes.
 #[derive(Debug, Clone)]
 pub struct AdminHandle {
     pub(super) shared: Arc<Shared>,
@@ -137,7 +103,7 @@ pub(super) struct Shared {
     pub(super) backups: Arc<Semaphore>,
     /// One permit, for the download of a body that is decoded in memory.
     pub(super) decoding: Arc<Semaphore>,
-    trust: PeerTrust,
+    pub(super) trust: PeerTrust,
     monitor: Arc<Monitor>,
     #[cfg(feature = "rocksdb")]
     pub(super) directory: Option<super::directory::DataDirectory>,
@@ -301,84 +267,6 @@ impl AdminHandle {
         Connection::open(&connector, client_id, peer).await
     }
 
-    /// Begins to hand the master role over.
-    pub async fn transfer(
-        &self,
-        request: wire::TransferRequest,
-    ) -> Result<wire::TransferResponse, AdminError> {
-        if request.dry_run {
-            self.require_role()?;
-            return self.begin_transfer(request).await;
-        }
-        let to = if request.to.is_empty() {
-            "any replica"
-        } else {
-            &request.to
-        };
-        let change = self.authorize(Role::Admin, "transfer master", to.to_owned())?;
-        let answer = self.begin_transfer(request).await;
-        change.record(answer.as_ref().map(|_| 1));
-        answer
-    }
-
-    fn begin_transfer(
-        &self,
-        mut request: wire::TransferRequest,
-    ) -> BoxFuture<'_, Result<wire::TransferResponse, AdminError>> {
-        Box::pin(async move {
-            let asked = |answer| Asked::Transfer {
-                to: (!request.to.is_empty()).then(|| NodeId::new(&request.to)),
-                dry_run: request.dry_run,
-                force: request.force,
-                answer,
-            };
-            match self.ask(asked).await {
-                Err(AdminError::NotMaster(master)) if !request.local => {
-                    request.local = true;
-                    let (mut client, request) = self.to_master(&master, request).await?;
-                    forwarded(client.transfer(request).await)
-                }
-                answer => answer,
-            }
-        })
-    }
-
-    /// Lists the prepared transactions, after completing one of them if the request says so.
-    pub async fn transactions(
-        &self,
-        request: wire::TransactionsRequest,
-    ) -> Result<wire::TransactionsResponse, AdminError> {
-        if request.xid.is_empty() {
-            self.require_role()?;
-            return self.decide_and_list(request).await;
-        }
-        let target = format!("{} {}", request.decision, request.xid);
-        let change = self.authorize(Role::Admin, "complete transaction", target)?;
-        let answer = self.decide_and_list(request).await;
-        change.record(answer.as_ref().map(|_| 1));
-        answer
-    }
-
-    fn decide_and_list(
-        &self,
-        mut request: wire::TransactionsRequest,
-    ) -> BoxFuture<'_, Result<wire::TransactionsResponse, AdminError>> {
-        Box::pin(async move {
-            let decided = transactions::decision(&request)?;
-            match self
-                .ask(|answer| Asked::Transactions { decided, answer })
-                .await
-            {
-                Err(AdminError::NotMaster(master)) if !request.local => {
-                    request.local = true;
-                    let (mut client, request) = self.to_master(&master, request).await?;
-                    forwarded(client.transactions(request).await)
-                }
-                answer => answer,
-            }
-        })
-    }
-
     /// Asks the node loop.
     pub(super) async fn ask<T>(
         &self,
@@ -410,93 +298,4 @@ impl AdminHandle {
         self.on_node(|engine| engine.require_master().and_then(|()| work(engine)))
             .await
     }
-
-    /// Connects to the master, and adds the security token and the caller to the request.
-    pub(super) async fn to_master<T>(
-        &self,
-        address: &str,
-        request: T,
-    ) -> Result<Call<T>, AdminError> {
-        self.to_node(address, request, MASTER_TIMEOUT).await
-    }
-
-    pub(super) async fn to_master_patiently<T>(
-        &self,
-        address: &str,
-        request: T,
-    ) -> Result<Call<T>, AdminError> {
-        let timeout = SLOW_CALL_TIMEOUT + super::budget::transfer_time();
-        self.to_node(address, request, timeout).await
-    }
-
-    /// Connects with the time limit of the method `call`.
-    pub(super) async fn to_master_for<T>(
-        &self,
-        call: &str,
-        address: &str,
-        request: T,
-    ) -> Result<Call<T>, AdminError> {
-        if HASHING_CALLS.contains(&call) || call == "hand_over" {
-            return self.to_node(address, request, HASHING_CALL_TIMEOUT).await;
-        }
-        self.to_master_patiently(address, request).await
-    }
-
-    pub(super) async fn to_node<T>(
-        &self,
-        address: &str,
-        request: T,
-        timeout: Duration,
-    ) -> Result<Call<T>, AdminError> {
-        let (client, empty) = self.connect_to_node(address, timeout).await?;
-        Ok((client, empty.map(|()| request)))
-    }
-
-    /// The request has the metadata of a forwarded call, and no message.
-    fn connect_to_node<'a>(
-        &'a self,
-        address: &'a str,
-        timeout: Duration,
-    ) -> BoxFuture<'a, Result<Call<()>, AdminError>> {
-        Box::pin(async move {
-            let channel = self
-                .shared
-                .trust
-                .endpoint(address)
-                .await
-                .map_err(|error| no_answer(address, &error))?
-                .connect_timeout(MASTER_TIMEOUT)
-                .timeout(timeout)
-                .connect()
-                .await
-                .map_err(|error| no_answer(address, &tls::explain(&error)))?;
-            let mut request = Request::new(());
-            if let Some(token) = self.shared.guard.token() {
-                let value = token.reveal().parse();
-                let value = value.map_err(|error| no_answer(address, &error))?;
-                request.metadata_mut().insert(TOKEN, value);
-            }
-            let caller = wire::ForwardedCaller {
-                login: self.login_kind().await.to_owned(),
-                groups: self.external_groups().await,
-                user: self.caller.principal.name.clone(),
-                role: self.caller.role.map_or("", Role::name).to_owned(),
-                address: self.caller.origin(),
-                node: self.config().node.clone(),
-                process: self.incarnation().to_owned(),
-            };
-            let caller = MetadataValue::from_bytes(&caller.encode_to_vec());
-            request.metadata_mut().insert_bin(CALLER, caller);
-            let client = AdminClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
-            Ok((client, request))
-        })
-    }
-}
-
-pub(super) fn forwarded<T>(answer: Result<Response<T>, Status>) -> Result<T, AdminError> {
-    Ok(answer?.into_inner())
-}
-
-pub(super) fn no_answer(address: &str, error: &dyn std::fmt::Display) -> AdminError {
-    AdminError::Unavailable(format!("the master at {address} did not answer: {error}"))
 }

@@ -1,14 +1,43 @@
-//! A transfer of the master role that reports the outcome of its drain.
+//! Transfers the master role. `Transfer` answers when the drain begins, and `HandOver` when it has ended.
 
 use replicamq_node::DRAIN_MS;
 use replicamq_proto::admin::v1 as wire;
 use replicamq_quorum::NodeId;
 
+use super::audit::{Audit, once};
 use super::{AdminError, AdminHandle, NodeLoop};
 
 const DRAIN_MS_MAX: u64 = 300_000;
 
+pub(super) fn audit<A: 'static>(to: &str) -> Audit<A> {
+    let to = if to.is_empty() { "any replica" } else { to };
+    once("transfer master", to, |_| 1)
+}
+
+/// Without `drain_ms`, it only checks that the transfer is possible. A master that serves no clients can hand over too.
+fn begin(
+    engine: &mut dyn NodeLoop,
+    to: &str,
+    drain_ms: Option<u64>,
+    force: bool,
+) -> Result<wire::TransferResponse, AdminError> {
+    if let Err(error @ AdminError::NotMaster(_)) = engine.require_master() {
+        return Err(error);
+    }
+    engine.hand_over((!to.is_empty()).then(|| NodeId::new(to)), drain_ms, force)
+}
+
 impl AdminHandle {
+    pub(super) async fn own_transfer(
+        &self,
+        request: &wire::TransferRequest,
+    ) -> Result<wire::TransferResponse, AdminError> {
+        let (to, force) = (request.to.clone(), request.force);
+        let drain_ms = (!request.dry_run).then_some(DRAIN_MS);
+        self.on_node(move |engine| begin(engine, &to, drain_ms, force))
+            .await
+    }
+
     pub(super) async fn own_hand_over(
         &self,
         request: &wire::HandOverRequest,
@@ -20,15 +49,11 @@ impl AdminHandle {
                 DRAIN_MS_MAX / 1_000
             )));
         }
-        let to = (!request.to.is_empty()).then(|| NodeId::new(&request.to));
-        let begin = move |engine: &mut dyn NodeLoop| match engine.require_master() {
-            Err(error @ AdminError::NotMaster(_)) => Err(error),
-            _ => Ok((
-                engine.drained(),
-                engine.hand_over(to, Some(drain_ms), force)?,
-            )),
-        };
-        let (mut drained, transfer) = self.on_node(begin).await?;
+        let to = request.to.clone();
+        let begun = self.on_node(move |engine| {
+            Ok((engine.drained(), begin(engine, &to, Some(drain_ms), force)?))
+        });
+        let (mut drained, transfer) = begun.await?;
         drained
             .changed()
             .await

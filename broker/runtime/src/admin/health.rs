@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use futures::future::BoxFuture;
 use replicamq_cluster::is_too_old;
 use replicamq_config::ZooKeeperState;
 use replicamq_proto::admin::v1 as wire;
@@ -10,8 +9,8 @@ use replicamq_quorum::majority;
 use replicamq_transport::clock;
 use tokio::time::timeout;
 
-use super::AdminHandle;
 use super::definitions::Basis;
+use super::{AdminError, AdminHandle};
 
 /// Less than the time that `replicamq check` waits.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(4);
@@ -25,38 +24,36 @@ impl AdminHandle {
     }
 
     /// A caller without a role gets only [`Self::local_health`].
-    pub(super) fn own_health(
+    pub(super) async fn own_health(
         &self,
-        request: wire::HealthRequest,
-    ) -> BoxFuture<'_, wire::HealthResponse> {
-        Box::pin(async move {
-            let mut health = self.local_health();
-            if self.caller.role.is_none() {
-                "this check needs a login: pass the security token or --config"
-                    .clone_into(&mut health.cannot_stop_reason);
-                return health;
-            }
-            health.node.clone_from(&self.config().node);
-            if request.local {
-                return health;
-            }
-            let request = wire::StatusRequest {
-                without_destinations: true,
-                ..Default::default()
-            };
-            let obstacle = match timeout(STATUS_TIMEOUT, self.status(request)).await {
-                Ok(Ok(status)) => obstacle_to_stop(&status).or_else(|| {
-                    let damaged = self.monitor().damaged(&status.node);
-                    let broken = self.monitor().peers().broken_links(&status.node);
-                    obstacle_to_failover(&status, &damaged, &broken)
-                }),
-                Ok(Err(error)) => Some(error.to_string()),
-                Err(_) => Some("the node is not responding".to_owned()),
-            };
-            health.can_stop = obstacle.is_none();
-            health.cannot_stop_reason = obstacle.unwrap_or_default();
-            health
-        })
+        request: &wire::HealthRequest,
+    ) -> Result<wire::HealthResponse, AdminError> {
+        let mut health = self.local_health();
+        if self.caller.role.is_none() {
+            "this check needs a login: pass the security token or --config"
+                .clone_into(&mut health.cannot_stop_reason);
+            return Ok(health);
+        }
+        health.node.clone_from(&self.config().node);
+        if request.local {
+            return Ok(health);
+        }
+        let request = wire::StatusRequest {
+            without_destinations: true,
+            ..Default::default()
+        };
+        let obstacle = match timeout(STATUS_TIMEOUT, self.status(request)).await {
+            Ok(Ok(status)) => obstacle_to_stop(&status).or_else(|| {
+                let damaged = self.monitor().damaged(&status.node);
+                let broken = self.monitor().peers().broken_links(&status.node);
+                obstacle_to_failover(&status, &damaged, &broken)
+            }),
+            Ok(Err(error)) => Some(error.to_string()),
+            Err(_) => Some("the node is not responding".to_owned()),
+        };
+        health.can_stop = obstacle.is_none();
+        health.cannot_stop_reason = obstacle.unwrap_or_default();
+        Ok(health)
     }
 }
 

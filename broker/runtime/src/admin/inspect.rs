@@ -30,10 +30,11 @@ use replicamq_proto::admin::v1 as wire;
 use replicamq_proto::steps::new_operation_number;
 use tokio::sync::oneshot;
 
-pub(super) use self::browse::browsed_bytes_max;
+pub(super) use self::archive::{export_audit, import_audit};
 pub(super) use self::durable::purge_target;
-pub(super) use self::history::history_target;
+pub(super) use self::history::history_audit;
 pub(super) use self::message::BodyStream;
+pub(super) use self::mqtt::retained_name;
 use super::query::PAGE_MAX as TURN_ENTRIES_MAX;
 use super::{AdminError, AdminHandle};
 
@@ -60,6 +61,15 @@ impl AdminHandle {
 
     pub(super) async fn request(&self, request: Request) -> Result<Response, AdminError> {
         answer(self.on_master(|engine| Ok(engine.request(request))).await?).await
+    }
+
+    /// Like [`Self::request`], but waits for as long as this node is master.
+    pub(super) async fn request_without_timeout(
+        &self,
+        request: Request,
+    ) -> Result<Response, AdminError> {
+        let pending = self.on_master(|engine| Ok(engine.request(request))).await?;
+        pending.await.unwrap_or_else(|_| Err(unconfirmed()))
     }
 
     async fn commit(&self, request: Request) -> Result<wire::Affected, AdminError> {
@@ -94,12 +104,12 @@ fn affected(response: &Response) -> Result<wire::Affected, AdminError> {
     }
 }
 
-fn unconfirmed() -> AdminError {
+pub(super) fn unconfirmed() -> AdminError {
     let reason = "the master timed out or stepped down before it answered; a change may still take effect: check the result before you try again";
     AdminError::Unavailable(reason.to_owned())
 }
 
-fn mismatched() -> AdminError {
+pub(super) fn mismatched() -> AdminError {
     AdminError::Refused(
         "the broker answered another request; this is a defect: report it".to_owned(),
     )
@@ -110,7 +120,7 @@ impl From<Failure> for AdminError {
         let text = failure.to_string();
         match failure {
             Failure::NotFound(_) => Self::NotFound(text),
-            Failure::Outdated(_) => Self::conflict(text),
+            Failure::Outdated(_) => Self::Conflict(text),
             Failure::Busy => Self::Unavailable(text),
             Failure::Refused(Refusal::InvalidDestination { .. } | Refusal::InvalidSelector(_)) => {
                 Self::Invalid(text)

@@ -1,5 +1,6 @@
 //! The administrative interface for a program that embeds the broker.
 
+use replicamq_core::{Address, DestinationKind};
 use replicamq_panics::{Scope, contain};
 use replicamq_proto::admin::v1 as wire;
 use tokio::runtime::Handle;
@@ -195,9 +196,15 @@ impl Admin {
 
     /// Deletes a queue that has no consumers, with its messages.
     pub async fn delete_queue(&self, queue: &str) -> Result<(), Error> {
-        self.operate(wire::QueueAction::Delete, queue, "", "")
+        let name = match Address::parse_all(queue, usize::MAX).as_deref() {
+            Ok([one]) if one.kind == DestinationKind::Queue => one.name.to_owned(),
+            Ok(_) => return Err(Error::Refused(format!("{queue} is not a single queue"))),
+            Err(refusal) => return Err(Error::Refused(refusal.to_string())),
+        };
+        let kind = "queue".to_owned();
+        let request = wire::DestinationRequest { kind, name };
+        self.run(async move |admin| admin.delete_destination(request).await.map(drop))
             .await
-            .map(drop)
     }
 
     /// Begins to hand the master role to the named node, or to the most up-to-date one, and returns that node's name.
@@ -250,6 +257,8 @@ impl Admin {
                 AdminError::Invalid(reason)
                 | AdminError::Refused(reason)
                 | AdminError::NotFound(reason)
+                | AdminError::Conflict(reason)
+                | AdminError::Unauthenticated(reason)
                 | AdminError::Denied(reason) => Error::Refused(reason),
                 AdminError::Unavailable(_)
                 | AdminError::NotMaster(_)

@@ -1,14 +1,16 @@
-//! What operators do with queues, on its way to the broker and back.
+//! The `Operate` call, which changes a queue or its messages one step at a time.
 
 use futures::future::BoxFuture;
+use replicamq_core::admin::{Request, Response};
 use replicamq_core::history::Operator;
 use replicamq_core::{Action, Operation, Progress};
-use replicamq_panics::{Scope, contain};
 use replicamq_proto::admin::v1 as wire;
 use replicamq_proto::steps::Steps;
 
-use super::handle::forwarded;
-use super::{AdminError, AdminHandle, Asked, Role};
+use super::audit::{Audit, custom, view};
+use super::dispatch::to_completion;
+use super::inspect::mismatched;
+use super::{AdminError, AdminHandle, Role};
 
 impl AdminHandle {
     pub(super) fn operator(&self, operation: u64) -> Operator {
@@ -16,25 +18,6 @@ impl AdminHandle {
             user: self.caller.principal.name.clone(),
             operation,
         }
-    }
-
-    /// Performs one step of an operation on a queue. The response says where the next step begins.
-    pub async fn operate(
-        &self,
-        request: wire::OperateRequest,
-    ) -> Result<wire::OperateResponse, AdminError> {
-        if request.dry_run {
-            self.require_role()?;
-            return self.step(request).await;
-        }
-        let (role, action) = required(&request);
-        let change = self.authorize(role, action, target(&request))?;
-        let limit = request.messages_max;
-        let answer = self.step(request).await;
-        let step = answer.as_ref();
-        let step = step.map(|step| (step.done, step.is_done || step.done >= limit));
-        self.shared.steps.record(change, step);
-        answer
     }
 
     /// Repeats [`Self::operate`] until the operation is complete, and adds up the counts. A `messages_max` of 0 means all.
@@ -45,7 +28,7 @@ impl AdminHandle {
         request: wire::OperateRequest,
     ) -> Result<wire::OperateResponse, AdminError> {
         let admin = self.clone();
-        to_completion(async move { admin.all_steps(request).await }).await
+        to_completion(Box::pin(async move { admin.all_steps(request).await })).await
     }
 
     /// Like [`Self::operate_to_end`], but it stops if the future is dropped.
@@ -63,44 +46,46 @@ impl AdminHandle {
         })
     }
 
-    fn step(
+    pub(super) async fn own_operate(
         &self,
-        mut request: wire::OperateRequest,
-    ) -> BoxFuture<'_, Result<wire::OperateResponse, AdminError>> {
-        Box::pin(async move {
-            let operation = operation(&request)?;
-            match self
-                .ask(|answer| Asked::Operate {
-                    operation,
-                    operator: self.operator(request.operation),
-                    answer,
-                })
-                .await
-            {
-                Err(AdminError::NotMaster(_)) if request.local => Err(AdminError::no_master()),
-                Err(AdminError::NotMaster(master)) => {
-                    request.local = true;
-                    let (mut client, request) = self.to_master(&master, request).await?;
-                    forwarded(client.operate(request).await)
-                }
-                progress => progress.map(response),
-            }
-        })
+        request: &wire::OperateRequest,
+    ) -> Result<wire::OperateResponse, AdminError> {
+        let operation = operation(request, self.operator(request.operation))?;
+        match self
+            .request_without_timeout(Request::Operate(operation.into()))
+            .await
+        {
+            Ok(Response::Progress(progress)) => Ok(response(progress)),
+            Ok(_) => Err(mismatched()),
+            // This call has one status for all refusals of the broker.
+            Err(AdminError::Invalid(reason)) => Err(AdminError::Refused(reason)),
+            Err(error) => Err(error),
+        }
     }
 }
 
-/// Runs `work` to its end, even if the returned future is dropped.
-pub(super) async fn to_completion<T: Send + 'static>(
-    work: impl Future<Output = Result<T, AdminError>> + Send + 'static,
-) -> Result<T, AdminError> {
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "the task outlives a request that times out"
-    )]
-    let task = tokio::spawn(contain(Scope::Admin, work));
-    let stopped = |_| AdminError::Unavailable("this node is stopping".to_owned());
-    let outcome = task.await.map_err(stopped)?;
-    outcome.map_err(|panicked| AdminError::Unavailable(panicked.to_string()))?
+pub(super) fn role(request: &wire::OperateRequest) -> Role {
+    if request.dry_run {
+        Role::Monitor
+    } else {
+        required(request).0
+    }
+}
+
+/// All steps of an operation share one line. A dry run is not logged.
+pub(super) fn audit(request: &wire::OperateRequest) -> Audit<wire::OperateResponse> {
+    if request.dry_run {
+        return view();
+    }
+    let limit = request.messages_max;
+    let step = move |step: &wire::OperateResponse| (step.done, step.is_done || step.done >= limit);
+    custom(
+        required(request).1,
+        target(request),
+        move |steps, change, answer| {
+            steps.record(change, answer.map(step));
+        },
+    )
 }
 
 /// The role that an operation needs, and its name in the audit log.
@@ -133,7 +118,7 @@ fn target(request: &wire::OperateRequest) -> String {
     target
 }
 
-fn operation(request: &wire::OperateRequest) -> Result<Operation, AdminError> {
+fn operation(request: &wire::OperateRequest, operator: Operator) -> Result<Operation, AdminError> {
     let to = request.to.clone();
     let action = match request.action() {
         wire::QueueAction::DeleteMessages => Action::Delete,
@@ -152,8 +137,7 @@ fn operation(request: &wire::OperateRequest) -> Result<Operation, AdminError> {
         }
     };
     Ok(Operation {
-        // Given by the node loop.
-        token: 0,
+        operator,
         queue: request.queue.clone(),
         action,
         selector: request.selector.clone(),

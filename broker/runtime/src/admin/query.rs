@@ -1,12 +1,12 @@
 //! The read-only queries: the status of the cluster, and pages of destinations and durable subscriptions.
 
 use futures::future::BoxFuture;
-use replicamq_config::MemberRole;
 use replicamq_core::{DestinationStatus, DurableStatus};
 use replicamq_proto::admin::v1 as wire;
 
-use super::handle::{forwarded, no_answer};
-use super::monitor::{Elections, LAG_MS_MAX};
+use super::calls::rpc;
+use super::forward::{forward, no_answer};
+use super::monitor::Elections;
 use super::{AdminError, AdminHandle, Answer, Asked};
 
 /// The most entries that the node loop lists in one turn.
@@ -14,11 +14,11 @@ pub(super) const PAGE_MAX: usize = 500;
 
 impl AdminHandle {
     /// Answers on any node. If the master cannot be asked, the reason is in `incomplete`.
-    pub async fn status(
+    pub(super) async fn own_status(
         &self,
-        request: wire::StatusRequest,
+        request: &wire::StatusRequest,
     ) -> Result<wire::StatusResponse, AdminError> {
-        Ok(self.status_with_totals(request).await?.0)
+        Ok(self.status_with_totals(*request).await?.0)
     }
 
     /// Only the master has totals.
@@ -27,7 +27,6 @@ impl AdminHandle {
         request: wire::StatusRequest,
     ) -> BoxFuture<'_, Result<(wire::StatusResponse, Option<wire::BrokerTotals>), AdminError>> {
         Box::pin(async move {
-            self.require_role()?;
             let Answer { mut status, master } = self.ask(Asked::Status).await?;
             self.add_process_fields(&mut status);
             self.add_site(&mut status).await;
@@ -85,67 +84,28 @@ impl AdminHandle {
         mut request: wire::StatusRequest,
     ) -> Result<wire::StatusResponse, AdminError> {
         request.local = true;
-        let (mut client, request) = self.to_master(address, request).await?;
-        forwarded(client.status(request).await).map_err(|error| no_answer(address, &error))
+        let answer = forward::<rpc::Status>(self, address, request).await;
+        answer.map_err(|error| no_answer(address, &error))
     }
 
-    pub(crate) fn destinations(
+    pub(super) async fn own_destinations(
         &self,
-        mut request: wire::DestinationsRequest,
-    ) -> BoxFuture<'_, Result<Vec<wire::DestinationStatus>, AdminError>> {
-        Box::pin(async move {
-            self.require_role()?;
-            let limit = page_size(request.limit);
-            let last = request.after.as_ref().map(destination_cursor).transpose()?;
-            let master = match self.destinations_after(last, limit).await {
-                Err(AdminError::NotMaster(master)) if !request.local => master,
-                page => return page,
-            };
-            request.local = true;
-            let after = request.after.clone();
-            let (mut client, request) = self.to_master(&master, request).await?;
-            match forwarded(client.destinations(request).await) {
-                Err(error) if error.is_unimplemented() => {
-                    let status = self.status_of_master(&master, wire::StatusRequest::default());
-                    let all = status.await?.destinations;
-                    Ok(page_of(all, after.as_ref(), limit, |one| {
-                        (&one.kind, &one.name)
-                    }))
-                }
-                page => Ok(page?.destinations),
-            }
-        })
+        request: &wire::DestinationsRequest,
+    ) -> Result<wire::DestinationsResponse, AdminError> {
+        let last = request.after.as_ref().map(destination_cursor).transpose()?;
+        let destinations = self
+            .destinations_after(last, page_size(request.limit))
+            .await?;
+        Ok(wire::DestinationsResponse { destinations })
     }
 
-    pub(crate) fn durables(
+    pub(super) async fn own_durables(
         &self,
-        mut request: wire::DurablesRequest,
-    ) -> BoxFuture<'_, Result<Vec<wire::DurableStatus>, AdminError>> {
-        Box::pin(async move {
-            self.require_role()?;
-            let limit = page_size(request.limit);
-            let last = request.after.as_ref().map(durable_cursor);
-            let master = match self.durables_after(last, limit).await {
-                Err(AdminError::NotMaster(master)) if !request.local => master,
-                page => return page,
-            };
-            request.local = true;
-            let after = request.after.clone();
-            let (mut client, request) = self.to_master(&master, request).await?;
-            match forwarded(client.durables(request).await) {
-                Err(error) if error.is_unimplemented() => {
-                    let request = wire::StatusRequest {
-                        with_durables: true,
-                        ..Default::default()
-                    };
-                    let all = self.status_of_master(&master, request).await?.durables;
-                    Ok(page_of(all, after.as_ref(), limit, |one| {
-                        (&one.client_id, &one.name)
-                    }))
-                }
-                page => Ok(page?.durables),
-            }
-        })
+        request: &wire::DurablesRequest,
+    ) -> Result<wire::DurablesResponse, AdminError> {
+        let last = request.after.as_ref().map(durable_cursor);
+        let durables = self.durables_after(last, page_size(request.limit)).await?;
+        Ok(wire::DurablesResponse { durables })
     }
 
     pub(crate) async fn all_destinations(
@@ -153,12 +113,13 @@ impl AdminHandle {
         local: bool,
     ) -> Result<Vec<wire::DestinationStatus>, AdminError> {
         let limit = 0;
-        all_pages(|after| {
-            self.destinations(wire::DestinationsRequest {
+        all_pages(|after| async move {
+            let request = wire::DestinationsRequest {
                 local,
                 after,
                 limit,
-            })
+            };
+            Ok(self.destinations(request).await?.destinations)
         })
         .await
     }
@@ -168,12 +129,13 @@ impl AdminHandle {
         local: bool,
     ) -> Result<Vec<wire::DurableStatus>, AdminError> {
         let limit = 0;
-        all_pages(|after| {
-            self.durables(wire::DurablesRequest {
+        all_pages(|after| async move {
+            let request = wire::DurablesRequest {
                 local,
                 after,
                 limit,
-            })
+            };
+            Ok(self.durables(request).await?.durables)
         })
         .await
     }
@@ -202,17 +164,6 @@ where
             return Ok(all);
         }
     }
-}
-
-/// Cuts a page from the sorted list of a master of release 0.1.0, which has no paged calls.
-fn page_of<T>(
-    all: Vec<T>,
-    after: Option<&T>,
-    limit: usize,
-    key: fn(&T) -> (&String, &String),
-) -> Vec<T> {
-    let follows = |one: &T| after.is_none_or(|after| key(one) > key(after));
-    all.into_iter().filter(follows).take(limit).collect()
 }
 
 pub(super) fn destination_cursor(
@@ -254,13 +205,7 @@ fn mistaken(master: &str, address: &str, answered: &str) -> String {
 
 /// Adds what the master told to a replica's own view; of itself, the replica knows best.
 fn complete(status: &mut wire::StatusResponse, told: wire::StatusResponse) {
-    // Release 0.1.0 sets neither of these fields.
-    let is_old_release = told.started_ms == 0;
-    for mut member in told.members {
-        member.is_in_sync |= is_old_release
-            && member.connected
-            && MemberRole::parse(&member.role) != MemberRole::Resynchronizing
-            && member.lag_ms < LAG_MS_MAX;
+    for member in told.members {
         match status
             .members
             .iter_mut()
@@ -273,11 +218,7 @@ fn complete(status: &mut wire::StatusResponse, told: wire::StatusResponse) {
                 own.connected = member.connected;
                 own.is_in_sync = member.is_in_sync;
             }
-            Some(own) => {
-                // A master of release 0.1.0 reports no formats.
-                member.format = member.format.max(own.format);
-                *own = member;
-            }
+            Some(own) => *own = member,
             None => status.members.push(member),
         }
     }
@@ -294,25 +235,4 @@ fn complete(status: &mut wire::StatusResponse, told: wire::StatusResponse) {
     // The node that we hear knows best whether it serves clients.
     status.master = told.master;
     status.no_master = told.no_master;
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_page_of_an_older_master_begins_after_the_cursor() {
-        let pair = |kind: &str, name: &str| (kind.to_owned(), name.to_owned());
-        let all = vec![
-            pair("queue", "a"),
-            pair("queue", "c"),
-            pair("topic", "a"),
-            pair("topic", "b"),
-        ];
-        let page = |after| page_of(all.clone(), after, 2, |(kind, name)| (kind, name));
-        let deleted = pair("queue", "b");
-        assert_eq!(page(None), all[..2]);
-        assert_eq!(page(Some(&deleted)), all[1..3]);
-        assert_eq!(page(Some(&all[3])), []);
-    }
 }

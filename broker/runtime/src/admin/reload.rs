@@ -6,7 +6,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
 use futures::future::join_all;
 use replicamq_cluster::AccessDigest;
 use replicamq_config::Config;
@@ -15,14 +14,15 @@ use replicamq_proto::admin::v1::{NodeReload, ReloadRequest, ReloadResponse};
 use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::{sleep, timeout};
 
+use super::audit::{Audit, custom};
+use super::calls::rpc;
 use super::definitions::{Effective, is_replaced};
-use super::handle::forwarded;
+use super::forward::forward;
 use super::{AdminError, AdminHandle, drift};
 use crate::auth::Sources;
 use crate::config::{self, ConfigSource};
 
-/// How long a node has for each of the two steps, and its loop for an answer.
-const NODE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a node's loop has for an answer.
 const LOOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How often a cluster node checks whether its user files have changed.
@@ -149,20 +149,18 @@ impl AdminHandle {
         digest.send_if_modified(|old| std::mem::replace(old, new.clone()) != new);
     }
 
-    pub(super) fn own_reload<'a>(
-        &'a self,
-        request: &'a ReloadRequest,
-    ) -> BoxFuture<'a, ReloadResponse> {
-        Box::pin(async move {
-            let is_alone = self.config().cluster.is_none() && !self.config().has_standbys();
-            let mut nodes = if request.local || is_alone {
-                vec![self.reload_here(request.dry_run).await]
-            } else {
-                self.reload_everywhere(request.dry_run).await
-            };
-            nodes.sort_by(|left, right| left.node.cmp(&right.node));
-            ReloadResponse { nodes }
-        })
+    pub(super) async fn own_reload(
+        &self,
+        request: &ReloadRequest,
+    ) -> Result<ReloadResponse, AdminError> {
+        let is_alone = self.config().cluster.is_none() && !self.config().has_standbys();
+        let mut nodes = if request.local || is_alone {
+            vec![self.reload_here(request.dry_run).await]
+        } else {
+            self.reload_everywhere(request.dry_run).await
+        };
+        nodes.sort_by(|left, right| left.node.cmp(&right.node));
+        Ok(ReloadResponse { nodes })
     }
 
     async fn reload_everywhere(&self, dry_run: bool) -> Vec<NodeReload> {
@@ -228,19 +226,12 @@ impl AdminHandle {
             local: true,
             dry_run,
         };
-        let answer: Result<_, AdminError> = async {
-            let (mut client, request) = self.to_node(address, request, NODE_TIMEOUT).await?;
-            forwarded(client.reload(request).await)
-        }
-        .await;
+        let answer = forward::<rpc::Reload>(self, address, request).await;
         match answer.map(|mut answer| answer.nodes.pop()) {
             Ok(Some(result)) if result.node == *node => Ok(result),
             Ok(_) => Err(unreachable(&format!(
                 "its admin address {address} leads to another node: correct its advertise_admin"
             ))),
-            Err(error) if error.is_unimplemented() => {
-                Err(unreachable("its version cannot reload: restart it"))
-            }
             Err(error) => {
                 let error = error.to_string().replace("the master at", "the node at");
                 Err(unreachable(&format!(
@@ -307,6 +298,24 @@ impl AdminHandle {
         });
         drop(timeout(LOOP_TIMEOUT, applied).await);
     }
+}
+
+/// Counts the nodes that were reloaded. A dry run is not logged.
+pub(super) fn audit(request: ReloadRequest) -> Audit<ReloadResponse> {
+    let ReloadRequest { local, dry_run } = request;
+    let scope = if local { "this node" } else { "all nodes" };
+    custom(
+        "reload",
+        scope,
+        move |_, change, answer: Result<&ReloadResponse, _>| {
+            let nodes = answer.iter().flat_map(|answer| &answer.nodes);
+            match nodes.filter(|node| node.error.is_empty()).count() {
+                _ if dry_run => {}
+                0 => change.record(Err(&AdminError::Refused("no node was reloaded".to_owned()))),
+                count => change.record(Ok(count as u64)),
+            }
+        },
+    )
 }
 
 fn log(result: &NodeReload) {

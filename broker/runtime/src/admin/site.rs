@@ -3,20 +3,16 @@
 use std::task::Poll;
 use std::time::Duration;
 
-use futures::future::BoxFuture;
 use replicamq_proto::admin::v1::{self as wire, SiteAction};
 use replicamq_proto::reported::{ReportedSiteRole, SiteState};
 use replicamq_site::{Outcome, Phase, Refusal, Request, Role as SiteRole, Status};
 use tokio::time::{Instant, sleep};
 
-use super::handle::forwarded;
+use super::audit::{Audit, once};
 use super::monitor::peers::CLOCK_DIFFERENCE_MS_MAX;
-use super::{AdminError, AdminHandle, NodeLoop, Role};
+use super::{AdminError, AdminHandle, NodeLoop};
 
-/// Longer than the 20 s within which a site answers a request.
-const FORWARD_TIMEOUT: Duration = Duration::from_secs(25);
-
-/// How long after its arrival a request may still wait for the client ports. Shorter than [`FORWARD_TIMEOUT`].
+/// How long after its arrival a request may still wait for the client ports. Shorter than the timeout of the call.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(20);
 const OPEN_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -80,84 +76,30 @@ impl AdminHandle {
         self.on_node(|engine| Ok(describe(engine))).await.ok()?
     }
 
-    /// The call of this name in `admin.proto`.
-    #[doc(hidden)]
-    pub async fn change_site(
+    pub(super) async fn own_change_site(
         &self,
-        request: wire::ChangeSiteRequest,
+        request: &wire::ChangeSiteRequest,
     ) -> Result<wire::ChangeSiteResponse, AdminError> {
-        self.audited_change(request, Call::Change).await
+        self.change_role(request.clone(), Call::Change).await
     }
 
-    /// Gives up the primary role, and keeps the data.
-    #[doc(hidden)]
-    pub async fn yield_site(
+    pub(super) async fn own_yield_site(
         &self,
-        request: wire::ChangeSiteRequest,
+        request: &wire::ChangeSiteRequest,
     ) -> Result<wire::ChangeSiteResponse, AdminError> {
-        self.audited_change(request, Call::Yield).await
+        self.change_role(request.clone(), Call::Yield).await
     }
 
-    /// Switches over although the sites differ.
-    #[doc(hidden)]
-    pub async fn force_switchover(
+    pub(super) async fn own_force_switchover(
         &self,
-        mut request: wire::ChangeSiteRequest,
+        request: &wire::ChangeSiteRequest,
     ) -> Result<wire::ChangeSiteResponse, AdminError> {
+        let mut request = request.clone();
         request.set_action(SiteAction::Switchover);
-        self.audited_change(request, Call::ForceSwitchover).await
+        self.change_role(request, Call::ForceSwitchover).await
     }
 
-    fn audited_change(
-        &self,
-        request: wire::ChangeSiteRequest,
-        call: Call,
-    ) -> BoxFuture<'_, Result<wire::ChangeSiteResponse, AdminError>> {
-        Box::pin(async move {
-            let target = match &self.config().site {
-                _ if !request.to.is_empty() => format!("to {}", request.to),
-                Some(site) => site.name.clone(),
-                None => "this site".to_owned(),
-            };
-            let action = match call {
-                Call::Change => audited(request.action()),
-                Call::ForceSwitchover => "force switchover",
-                Call::Yield => "yield site",
-            };
-            let change = self.authorize(Role::Admin, action, target)?;
-            // The change takes effect even if the caller disconnects, so it must get its audit line.
-            let admin = self.clone();
-            super::operate::to_completion(async move {
-                let answer = admin.change_on_leader(request, call).await;
-                change.record(answer.as_ref().map(|done| done.changed.into()));
-                answer
-            })
-            .await
-        })
-    }
-
-    async fn change_on_leader(
-        &self,
-        request: wire::ChangeSiteRequest,
-        call: Call,
-    ) -> Result<wire::ChangeSiteResponse, AdminError> {
-        match self.own_change_site(request.clone(), call).await {
-            Err(AdminError::NotMaster(_)) if self.caller.via.is_some() => {
-                Err(AdminError::no_master())
-            }
-            Err(AdminError::NotMaster(master)) => {
-                let (mut client, request) = self.to_node(&master, request, FORWARD_TIMEOUT).await?;
-                forwarded(match call {
-                    Call::Change => client.change_site(request).await,
-                    Call::ForceSwitchover => client.force_switchover(request).await,
-                    Call::Yield => client.yield_site(request).await,
-                })
-            }
-            answer => answer,
-        }
-    }
-
-    async fn own_change_site(
+    async fn change_role(
         &self,
         request: wire::ChangeSiteRequest,
         call: Call,
@@ -245,7 +187,20 @@ fn refused(refusal: Refusal) -> AdminError {
     }
 }
 
-fn audited(action: SiteAction) -> &'static str {
+pub(super) fn audit(
+    admin: &AdminHandle,
+    action: &'static str,
+    request: &wire::ChangeSiteRequest,
+) -> Audit<wire::ChangeSiteResponse> {
+    let object = match &admin.config().site {
+        _ if !request.to.is_empty() => format!("to {}", request.to),
+        Some(site) => site.name.clone(),
+        None => "this site".to_owned(),
+    };
+    once(action, object, |done| done.changed.into())
+}
+
+pub(super) fn action_name(action: SiteAction) -> &'static str {
     match action {
         SiteAction::Switchover => "switch sites",
         SiteAction::UndoSwitchover => "undo switchover",
@@ -267,7 +222,7 @@ fn translate(
 ) -> Result<Option<Request>, AdminError> {
     let generation = status.generation;
     if let Some(expected) = request.expected_generation.filter(|one| *one != generation) {
-        return Err(AdminError::conflict(format!(
+        return Err(AdminError::Conflict(format!(
             "the site has generation {generation}, not {expected}: check `replicamq site status`, and try again"
         )));
     }

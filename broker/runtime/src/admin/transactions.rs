@@ -1,75 +1,38 @@
 //! Prepared transactions, as operators ask for them and decide about them.
 
-use std::collections::BTreeMap;
-
-use replicamq_core::{BranchStatus, Decision, Effect, Receipt, Xid};
-use replicamq_node::{Effect as NodeEffect, Node, Now};
+use replicamq_core::admin::Request;
+use replicamq_core::{BranchStatus, Decision, Xid};
 use replicamq_proto::admin::v1 as wire;
 
-use super::{ASKED_MAX, AdminError, Reply};
+use super::audit::{Audit, once, view};
+use super::inspect::unconfirmed;
+use super::{AdminError, AdminHandle};
 
-type Answer = Reply<wire::TransactionsResponse>;
-
-/// Decisions that are not committed yet, by their receipts. Who went away needs no answer.
-#[derive(Debug, Default)]
-pub(crate) struct Decisions {
-    waiting: BTreeMap<Receipt, Answer>,
-    last: u64,
-}
-
-impl Decisions {
-    /// Answers at once, or when the decision is committed.
-    pub(crate) fn begin(
-        &mut self,
-        node: &mut Node,
-        now: Now,
-        (decided, answer): (Option<(Xid, Decision)>, Answer),
-        effects: &mut Vec<NodeEffect>,
-    ) {
-        if !node.accepts_commands(now) {
-            let reason = "no master is serving clients: see replicamq status";
-            return drop(answer.send(Err(AdminError::Refused(reason.to_owned()))));
-        }
-        let Some((xid, decision)) = decided else {
-            return drop(answer.send(Ok(known(node))));
+impl AdminHandle {
+    pub(super) async fn own_transactions(
+        &self,
+        request: &wire::TransactionsRequest,
+    ) -> Result<wire::TransactionsResponse, AdminError> {
+        let list = self.query(|broker| {
+            let transactions = broker.branches().iter().map(status).collect();
+            Ok(wire::TransactionsResponse { transactions })
+        });
+        let Some((xid, decision)) = decision(request)? else {
+            return list.await;
         };
-        if self.waiting.len() >= ASKED_MAX {
-            let reason = "too many heuristic decisions are pending: try again";
-            return drop(answer.send(Err(AdminError::Refused(reason.to_owned()))));
-        }
-        self.last += 1;
-        let receipt = Receipt(self.last);
-        self.waiting.insert(receipt, answer);
-        node.decide((&xid, decision, receipt), now, effects);
-    }
-
-    /// An answer to an operator comes.
-    pub(crate) fn hear(&mut self, node: &Node, effect: &Effect) {
-        let (receipt, told) = match effect {
-            Effect::Receipt { receipt, .. } => (*receipt, Ok(known(node))),
-            Effect::Refused {
-                receipt: Some(receipt),
-                refusal,
-                ..
-            } => (*receipt, Err(AdminError::Refused(refusal.to_string()))),
-            _ => return,
-        };
-        if let Some(answer) = self.waiting.remove(&receipt) {
-            drop(answer.send(told));
-        }
-    }
-
-    /// This node is master no more: whether a decision is committed, the next one knows.
-    pub(crate) fn forget(&mut self) {
-        self.waiting.clear();
+        self.request_without_timeout(Request::Decide(xid, decision))
+            .await?;
+        // A node that has stepped down meanwhile must not forward the decision.
+        list.await.map_err(|_| unconfirmed())
     }
 }
 
-fn known(node: &Node) -> wire::TransactionsResponse {
-    let transactions = node.branches();
-    wire::TransactionsResponse {
-        transactions: transactions.iter().map(status).collect(),
+pub(super) fn audit(request: &wire::TransactionsRequest) -> Audit<wire::TransactionsResponse> {
+    if request.xid.is_empty() {
+        return view();
     }
+    let object = format!("{} {}", request.decision, request.xid);
+    once("complete transaction", object, |_| 1)
 }
 
 fn status(branch: &BranchStatus) -> wire::TransactionStatus {
@@ -88,9 +51,7 @@ fn status(branch: &BranchStatus) -> wire::TransactionStatus {
 }
 
 /// What a request wants decided.
-pub(super) fn decision(
-    request: &wire::TransactionsRequest,
-) -> Result<Option<(Xid, Decision)>, AdminError> {
+fn decision(request: &wire::TransactionsRequest) -> Result<Option<(Xid, Decision)>, AdminError> {
     if request.xid.is_empty() {
         return Ok(None);
     }

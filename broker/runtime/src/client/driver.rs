@@ -220,7 +220,6 @@ impl Driver {
             | Effect::Bridge { .. }
             | Effect::Durable { .. }
             | Effect::MqttOpened { .. }
-            | Effect::Operated { .. }
             | Effect::Answered { .. }
             | Effect::Note(_)
             | Effect::Load(_) => {}

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use replicamq_cluster::{MemberInfo, is_too_old};
 use replicamq_config::{Config, MemberRole, ZooKeeperState};
+use replicamq_core::Broker;
 use replicamq_node::Node;
 use replicamq_proto::admin::v1 as wire;
 use replicamq_quorum::{NodeId, Quorum, Role};
@@ -187,8 +188,8 @@ impl Board {
             claimed_by: claimed_by.map_or_else(String::new, name),
             no_master: self.no_master(quorum),
             writable_format: node.writable_format(),
-            discarded: convert::removal_counts(node.discarded()),
-            removed: convert::removal_counts(node.removed()),
+            discarded: convert::removal_counts(node.broker().map_or(&[], Broker::discarded)),
+            removed: convert::removal_counts(convert::removed(node)),
             problems: drift::problems(&self.members, serving.as_ref()),
             ..Default::default()
         };
@@ -257,11 +258,9 @@ impl Board {
     pub(crate) fn answer_waiting(&self, asked: Asked, reason: &str) {
         match asked {
             Asked::Status(answer) => drop(answer.send(Ok(self.waiting(reason)))),
-            Asked::Transfer { .. } | Asked::Transactions { .. } => {
-                asked.fail(AdminError::Refused(reason.to_owned()));
-            }
-            Asked::Operate { .. } | Asked::Run(_) => {
-                asked.fail(AdminError::no_master());
+            Asked::Run(_) => {
+                let reason = format!("no master is serving clients: {reason}");
+                asked.fail(AdminError::Unavailable(reason));
             }
         }
     }

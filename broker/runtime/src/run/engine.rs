@@ -21,7 +21,7 @@ use std::time::Duration;
 use anyhow::Context;
 use futures::FutureExt;
 use replicamq_cluster::SnapshotManifest;
-use replicamq_core::DestinationKind;
+use replicamq_core::{Broker, DestinationKind};
 use replicamq_node::{Effect, Event, Node, Now};
 use replicamq_quorum::{
     Effect as QuorumEffect, Epoch, Event as QuorumEvent, Position, Role, TransferError,
@@ -32,7 +32,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::admin::{self, Asked, Decisions, Reloads, Reply};
+use crate::admin::{self, Asked, Reloads, Reply};
 use crate::base::addresses::Addresses;
 use crate::base::deadline::Deadline;
 use crate::base::gated::gated;
@@ -111,7 +111,6 @@ pub(crate) struct Engine {
     pub(super) addresses: Option<watch::Sender<Addresses>>,
     /// For the connections: they write what was decided before.
     pub(super) lease: watch::Sender<u64>,
-    pub(crate) decisions: Decisions,
     pub(super) ticker: Ticker,
     pub(super) slice: TimeSlice,
     pub(super) seal_timer: Deadline,
@@ -131,8 +130,7 @@ pub(crate) struct Engine {
     pub(super) rotten: Option<Fault>,
     /// What ends this life of the node, and how long a master waits first for others to be known that can fill it.
     pub(super) fatal: Option<(u64, Fault)>,
-    /// Operators who wait for an answer, and the number of the last one.
-    pub(super) operators: BTreeMap<u64, Reply<replicamq_core::Progress>>,
+    /// The unanswered administrative requests, by token.
     pub(super) requests: BTreeMap<u64, Reply<replicamq_core::admin::Response>>,
     pub(super) last_operator: u64,
     pub(crate) effects: Vec<Effect>,
@@ -252,7 +250,8 @@ impl Engine {
         }
         // The store gets all that is committed: it needs the log no more for that.
         self.on_quorum(QuorumEvent::Tick);
-        self.discards.update(self.node.removed(), u64::MAX);
+        self.discards
+            .update(admin::convert::removed(&self.node), u64::MAX);
         self.client_audit.summarize(u64::MAX);
         self.carry_out().await
     }
@@ -439,15 +438,14 @@ impl Engine {
                     }
                     self.tend_site();
                     self.tend_group();
-                    self.clients.identify(self.node.broker_id());
+                    self.clients
+                        .identify(self.node.broker().and_then(Broker::broker_id));
                     self.clients.rates().set_quotas(self.node.quotas());
                     self.open_unless_less_secure()?;
                 }
                 Effect::Retire => {
                     // They hear that there is no answer.
-                    self.operators.clear();
                     self.requests.clear();
-                    self.decisions.forget();
                     self.handover.has_closed_ports = false;
                     self.handover.is_less_secure = false;
                     self.clients.close().await?;
@@ -560,7 +558,11 @@ impl Engine {
         if !self.is_standalone() || self.seat.is_some() {
             tracing::info!(%epoch, "this node is master");
         }
-        let mut queues = self.node.destinations(None, usize::MAX);
+        let mut queues = self
+            .node
+            .broker()
+            .map(Broker::destinations)
+            .unwrap_or_default();
         queues.retain(|destination| destination.kind == DestinationKind::Queue);
         let messages: u64 = queues.iter().map(|queue| queue.depth).sum();
         tracing::info!(

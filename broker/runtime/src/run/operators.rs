@@ -4,15 +4,13 @@ use std::collections::BTreeMap;
 
 use replicamq_core::ConnectionId;
 use replicamq_core::admin::{Request, Response};
-use replicamq_core::history::Operator;
-use replicamq_core::{Operation, Progress};
-use replicamq_node::{DRAIN_MS, Drained, Node};
+use replicamq_node::{Drained, Node};
 use replicamq_proto::admin::v1::TransferResponse;
 use replicamq_quorum::{NodeId, Role, TransferError};
 use replicamq_storage::Storage;
 use tokio::sync::{oneshot, watch};
 
-use crate::admin::{AdminError, Asked, NodeLoop, Reply};
+use crate::admin::{AdminError, Asked, NodeLoop};
 use crate::base::rates::Rates;
 use crate::network::board::DialStatus;
 use crate::run::engine::{Engine, now};
@@ -21,57 +19,17 @@ use crate::run::site;
 impl Engine {
     /// An asker that went away needs no answer.
     pub(super) fn on_asked(&mut self, asked: Asked) {
-        if !matches!(asked, Asked::Status(_) | Asked::Run(_))
-            && let Some(master) = self.board.master()
-        {
-            return asked.fail(AdminError::NotMaster(master));
-        }
         match asked {
             Asked::Run(job) => job.0(Ok(self)),
             Asked::Status(answer) => {
                 let usage = self.storage.usage();
                 drop(answer.send(Ok(self.board.status(&self.node, &self.network, usage))));
             }
-            Asked::Transfer {
-                to,
-                dry_run,
-                force,
-                answer,
-            } => drop(answer.send(self.hand_over(to, (!dry_run).then_some(DRAIN_MS), force))),
-            Asked::Operate { .. } | Asked::Transactions { .. } if self.handover.is_less_secure => {
-                asked.fail(AdminError::no_master());
-            }
-            Asked::Operate {
-                operation,
-                operator,
-                answer,
-            } => self.operate(operator, operation, answer),
-            Asked::Transactions { .. } if self.node.is_held_by_site(now()) => {
-                asked.fail(self.not_serving());
-            }
-            Asked::Transactions { decided, answer } => {
-                let (node, effects) = (&mut self.node, &mut self.effects);
-                self.decisions
-                    .begin(node, now(), (decided, answer), effects);
-            }
         }
     }
 
     fn is_serving(&self) -> bool {
         self.node.writable_format() > 0 && !self.handover.is_less_secure
-    }
-
-    fn operate(&mut self, operator: Operator, mut operation: Operation, answer: Reply<Progress>) {
-        self.last_operator += 1;
-        operation.token = self.last_operator;
-        if self
-            .node
-            .operate_as(operator, operation, now(), &mut self.effects)
-        {
-            self.operators.insert(self.last_operator, answer);
-        } else {
-            drop(answer.send(Err(self.not_serving())));
-        }
     }
 
     /// A replica that can take over and has this node's users and rules, if possible the most up-to-date one.

@@ -40,7 +40,6 @@ use super::rejoin::superseded;
 use super::site::SiteIo;
 use super::ticker::Ticker;
 use super::without_master::Reminder;
-use crate::admin::Decisions;
 use crate::base::deadline::Deadline;
 use crate::base::identity::{identity, time_zone};
 use crate::base::memory::Shares;
@@ -268,7 +267,6 @@ impl Process {
             progress: self.progress.clone(),
             addresses: self.addresses.clone(),
             lease: self.lease.clone(),
-            decisions: Decisions::default(),
             ticker: Ticker::new(&self.config.intervals).context("create a timer")?,
             slice: TimeSlice::default(),
             seal_timer: Deadline::default(),
@@ -284,7 +282,6 @@ impl Process {
             client_audit: ClientAudit::default(),
             rotten: None,
             fatal: None,
-            operators: BTreeMap::new(),
             requests: BTreeMap::new(),
             last_operator: 0,
             effects: Vec::new(),

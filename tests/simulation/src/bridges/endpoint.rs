@@ -68,7 +68,8 @@ impl Endpoint {
         let identity = world.plan.broker.identity.as_ref();
         let identity = identity.expect("a group in a network has an identity");
         let process = world.nodes[node].process_mut();
-        let id = process.node.broker_id().expect("a master has a broker id");
+        let id = process.node.broker().and_then(|broker| broker.broker_id());
+        let id = id.expect("a master has a broker id");
         let config = Arc::new(SessionConfig {
             openwire: OpenWireSettings {
                 broker_name: identity.name.clone(),

@@ -285,7 +285,6 @@ impl World {
                 | Effect::MqttOpened { .. }
                 | Effect::Hold { .. }
                 | Effect::Resume { .. }
-                | Effect::Operated { .. }
                 | Effect::Answered { .. }
                 | Effect::Note(_) => {}
             }

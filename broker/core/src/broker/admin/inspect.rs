@@ -5,10 +5,8 @@ mod management;
 mod stalls;
 
 use crate::api::address::DestinationKind;
-use crate::api::admin::{
-    Destination, DestinationDetails, DurableDetails, Failure, Totals, arrival_ms,
-};
-use crate::broker::{Broker, DestinationStatus, DurableStatus};
+use crate::api::admin::{Destination, DurableDetails, Failure, Totals, arrival_ms};
+use crate::broker::{Broker, DestinationDetails, DestinationStatus, DurableStatus};
 use crate::state::queue::feed::{Feed, Owner};
 use crate::state::statistics::Counters;
 use crate::state::topic::Topic;
@@ -32,23 +30,28 @@ impl Broker {
         }
     }
 
-    /// The status of one destination.
-    pub fn destination(&self, destination: &Destination) -> Result<DestinationStatus, Failure> {
+    /// The status and the details of one destination.
+    pub fn destination(&self, destination: &Destination) -> Result<DestinationDetails, Failure> {
         let target = self.existing(destination)?;
         let mut status = self.statuses(&[target]).remove(0);
         status.waiting = self.blocked_by(target);
-        Ok(status)
+        Ok(self.details_of(target, status))
     }
 
-    /// The further numbers of a destination.
-    pub fn destination_details(&self, status: &DestinationStatus) -> DestinationDetails {
-        let target = self.named_target(status.kind, &status.name);
-        target
-            .map(|target| self.details_of(target))
-            .unwrap_or_default()
+    /// Like [`Self::destinations_after`], with the details of each.
+    pub fn destination_details_after(
+        &self,
+        last: Option<&DestinationStatus>,
+        most: usize,
+    ) -> Vec<DestinationDetails> {
+        let detailed = |status: DestinationStatus| {
+            Some(self.details_of(self.named_target(status.kind, &status.name)?, status))
+        };
+        let statuses = self.destinations_after(last, most).into_iter();
+        statuses.filter_map(detailed).collect()
     }
 
-    fn details_of(&self, target: Target) -> DestinationDetails {
+    fn details_of(&self, target: Target, status: DestinationStatus) -> DestinationDetails {
         let address = self.address(target);
         let counters = self.counters_of(target);
         let is_queue = address.kind == DestinationKind::Queue;
@@ -68,6 +71,8 @@ impl Broker {
             Target::Queue(_) | Target::Topic(_) => 0,
         };
         DestinationDetails {
+            status,
+            statistics: None,
             standstill_ms,
             removed: usage.removed.by_name(),
             producers: self.producers.of(&self.aim_at(target)).len(),

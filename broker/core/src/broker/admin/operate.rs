@@ -9,7 +9,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use replicamq_proto::store::v1::Message;
 
+use super::request::answered;
 use crate::api::address::DestinationKind;
+use crate::api::admin::Response;
 use crate::api::effect::{Effect, LoadRequest};
 use crate::api::operation::{Action, Operation, Progress};
 use crate::api::refusal::Refusal;
@@ -37,12 +39,13 @@ const PURGE_OPEN_MAX: usize = 10_000;
 /// One that has been asked for and not answered.
 #[derive(Debug)]
 pub(in crate::broker) struct Operating {
+    /// The token of its request.
+    token: u64,
     operation: Operation,
     /// The queue, if it is about one.
     feed: Option<Key<Feed>>,
     selector: Option<Selector>,
     next: Next,
-    operator: Operator,
 }
 
 /// What an operation waits for.
@@ -58,40 +61,25 @@ enum Next {
 }
 
 impl Broker {
-    /// Does one step of what an operator wants; [`Effect::Operated`] is the answer.
-    pub fn operate(&mut self, operation: Operation, now_ms: u64, effects: &mut Vec<Effect>) {
-        self.now_ms = now_ms;
-        let token = operation.token;
-        match self.begin_operation(operation, effects) {
-            Ok(operating) => self.admin.operations.push(operating),
-            Err(refusal) => {
-                self.reached.note_refusal(&refusal, now_ms);
-                effects.push(Effect::Operated {
-                    token,
-                    outcome: Err(refusal),
-                });
-            }
-        }
+    /// Begins one step of an operation. [`Self::operate_on`] answers its request.
+    pub(super) fn operate(
+        &mut self,
+        token: u64,
+        operation: Operation,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), Refusal> {
+        self.history.operator.clone_from(&operation.operator);
+        let begun = self.begin_operation(token, operation, effects);
+        self.history.operator = Operator::default();
+        self.admin.operations.push(begun?);
         self.outbox.urge();
         self.operate_on(effects);
-        self.finish_step(effects);
-    }
-
-    /// Like `operate`, and names the administrator in the history of the removed messages.
-    pub fn operate_as(
-        &mut self,
-        operator: Operator,
-        operation: Operation,
-        now_ms: u64,
-        effects: &mut Vec<Effect>,
-    ) {
-        self.history.operator = operator;
-        self.operate(operation, now_ms, effects);
-        self.history.operator = Operator::default();
+        Ok(())
     }
 
     fn begin_operation(
         &mut self,
+        token: u64,
         mut operation: Operation,
         effects: &mut Vec<Effect>,
     ) -> Result<Operating, Refusal> {
@@ -112,7 +100,7 @@ impl Broker {
                 }),
                 operation,
                 feed: None,
-                operator: Operator::default(),
+                token,
                 selector: None,
             });
         }
@@ -129,6 +117,10 @@ impl Broker {
         }
         operation.from = operation.from.min(operation.to);
         let next = match operation.action {
+            Action::Pause | Action::Resume if operation.dry_run => self.done(Progress {
+                is_done: true,
+                ..Progress::default()
+            }),
             Action::Pause => self.pause(feed, true, effects),
             Action::Resume => self.pause(feed, false, effects),
             Action::Forget => {
@@ -158,7 +150,7 @@ impl Broker {
         Ok(Operating {
             operation,
             feed: Some(feed),
-            operator: self.history.operator.clone(),
+            token,
             selector,
             next,
         })
@@ -228,10 +220,7 @@ impl Broker {
                     self.read_for(&operating, token, effects);
                 }
                 Next::Committed { batch, progress } if batch <= committed => {
-                    effects.push(Effect::Operated {
-                        token: operating.operation.token,
-                        outcome: Ok(progress),
-                    });
+                    effects.push(answered(operating.token, Ok(Response::Progress(progress))));
                     continue;
                 }
                 Next::Read { .. } | Next::Loaded { .. } | Next::Committed { .. } => {}
@@ -279,7 +268,9 @@ impl Broker {
             let feed = &self.feeds[key];
             let loaded = read(feed, pairs, &self.outbox.encoder.bodies);
             let (page, end) = page(feed, &operating.operation, loaded, more);
-            self.history.operator.clone_from(&operating.operator);
+            self.history
+                .operator
+                .clone_from(&operating.operation.operator);
             progress = self.work_on((key, &operating), page, end, effects);
             self.history.operator = Operator::default();
             self.fit_history(key);

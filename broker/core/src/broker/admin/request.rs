@@ -36,7 +36,7 @@ pub(in crate::broker) struct Requests {
 enum Step {
     Answer(Response),
     Load(LoadRequest, Read),
-    /// The scheduler or the network calls [`Broker::answer_committed`].
+    /// An operation, the scheduler or the network answers.
     Errand,
 }
 
@@ -50,10 +50,10 @@ impl Broker {
         effects: &mut Vec<Effect>,
     ) {
         self.now_ms = now_ms;
-        // A read sees only committed batches. These do not depend on recent ones.
+        // A read sees only committed batches. These do not depend on recent ones, and an operation waits by itself.
         let is_immediate = matches!(
             request,
-            Request::Chunk { .. } | Request::Oldest(_) | Request::MarkUsed(_)
+            Request::Chunk { .. } | Request::Oldest(_) | Request::MarkUsed(_) | Request::Operate(_)
         );
         match self.begin_request(token, request, effects) {
             Ok(step) if is_immediate => self.take_step(token, step, effects),
@@ -97,6 +97,11 @@ impl Broker {
                 self.release_peer(token, &broker, effects)?;
                 return Ok(Step::Errand);
             }
+            Request::Operate(operation) => {
+                self.operate(token, *operation, effects)?;
+                return Ok(Step::Errand);
+            }
+            Request::Decide(xid, decision) => self.decide(&xid, decision, effects).map(|()| 1)?,
             Request::PutDefinitions(new) => self.put_definitions(*new)?,
             Request::DefinitionsChunk { version, index } => {
                 return Ok(self.read_definitions(version, index));
@@ -131,12 +136,7 @@ impl Broker {
             Request::DeleteMqttSubscription(client_id, filter) => {
                 self.delete_mqtt_subscription(&client_id, &filter, effects)?
             }
-            Request::DeleteRetained(topic) if self.delete_retained(&topic) => 1,
-            Request::DeleteRetained(topic) => {
-                return Err(Failure::NotFound(format!(
-                    "a retained message of {topic:?}"
-                )));
-            }
+            Request::DeleteRetained(topic) => self.delete_retained_of(&topic)?,
             Request::CreateDurable {
                 client_id,
                 name,
@@ -231,7 +231,7 @@ impl Broker {
     }
 }
 
-fn answered(token: u64, outcome: Result<Response, Failure>) -> Effect {
+pub(super) fn answered(token: u64, outcome: Result<Response, Failure>) -> Effect {
     let outcome = Box::new(outcome);
     Effect::Answered { token, outcome }
 }

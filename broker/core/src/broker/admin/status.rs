@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use replicamq_proto::management::v1::DestinationStatistics;
 
 use crate::api::address::DestinationKind;
-use crate::api::admin::DestinationDetails;
 use crate::api::command::Peer;
 use crate::api::ids::ConnectionId;
 use crate::api::refusal::Refusal;
@@ -49,12 +48,24 @@ pub struct DestinationStatus {
     pub dropped: u64,
 }
 
-/// A destination whose counters start at its last reset.
+/// A status with the numbers that cost more to compute, which only administrators get.
 #[derive(Debug, Clone, PartialEq)]
-pub struct ManagedDestination {
+pub struct DestinationDetails {
     pub status: DestinationStatus,
-    pub details: DestinationDetails,
-    pub statistics: DestinationStatistics,
+    pub producers: usize,
+    pub expired: u64,
+    /// As in `Response::Oldest`; `None` if it takes a `Request::Oldest` to know.
+    pub oldest_ms: Option<u64>,
+    /// The minimum, average and maximum time from arrival to acknowledgement.
+    pub enqueue_times_ms: [f64; 3],
+    pub bytes_max: u64,
+    pub is_dead_letter_queue: bool,
+    /// For a queue with messages that consumers should take: the time since one left it under this master.
+    pub standstill_ms: u64,
+    /// The names of the reasons, with their counts.
+    pub removed: Vec<(&'static str, u64)>,
+    /// Only for the management beans. The counters then start at the last reset.
+    pub statistics: Option<Box<DestinationStatistics>>,
 }
 
 /// A connection that waits for room.

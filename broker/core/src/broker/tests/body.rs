@@ -164,7 +164,7 @@ fn a_purge_releases_the_bodies_of_messages_that_it_does_not_read() {
     harness.send_large("other", |_| {});
     harness.restart();
     harness.operate(&Operation {
-        token: 0,
+        operator: crate::history::Operator::default(),
         queue: "q".to_owned(),
         action: Action::Delete,
         selector: String::new(),

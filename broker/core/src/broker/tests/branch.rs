@@ -47,7 +47,7 @@ impl Harness {
         }
     }
 
-    fn decide(&mut self, number: u8, decision: Decision) -> Receipt {
+    fn decide(&mut self, number: u8, decision: Decision) -> u64 {
         self.decide_about(&xid(number), decision)
     }
 }
@@ -181,7 +181,7 @@ fn operators_do_not_see_what_it_has_either() {
             harness.fail_over(0);
         }
         let copy = Operation {
-            token: 0,
+            operator: crate::history::Operator::default(),
             queue: "q".to_owned(),
             action: Action::Copy { to: "r".to_owned() },
             selector: String::new(),
@@ -316,13 +316,10 @@ fn an_operator_decides_and_the_manager_hears_of_it() {
             panic!("one branch is prepared");
         };
         assert_eq!((status.sends, status.acknowledgements), (3, 2));
-        let receipt = harness.decide(1, decision);
+        let token = harness.decide(1, decision);
+        assert!(harness.answered.is_empty(), "answered when it is committed");
         harness.run();
-        assert!(
-            harness
-                .receipts
-                .contains(&(ConnectionId::OPERATOR, receipt))
-        );
+        assert!(harness.answered[&token].is_ok());
         harness.fail_over(0);
         harness.connect_all();
         assert_eq!(harness.recover(A), [xid(1)]);

@@ -44,7 +44,7 @@ fn send_twice(harness: &mut Harness, message: &Message) {
 
 fn operate(harness: &mut Harness, queue: &str, action: Action, messages_max: u64) {
     harness.operate(&Operation {
-        token: 0,
+        operator: crate::history::Operator::default(),
         queue: queue.to_owned(),
         action,
         selector: String::new(),

@@ -492,7 +492,7 @@ fn make_room_in_memory(action: crate::Action) {
         harness.send(A, "/temp-queue/x", "x");
     }
     harness.operate(&crate::Operation {
-        token: 0,
+        operator: crate::history::Operator::default(),
         queue: "q".to_owned(),
         action,
         selector: String::new(),

@@ -15,7 +15,7 @@ fn those_who_go_on_at_once_make_no_batch_too_large_for_the_log() {
     let receipts = [B, C, D].map(|one| harness.send(one, "q", &"x".repeat(5 << 20)));
     assert_eq!(harness.waiting.len(), 3);
     harness.operate(&crate::Operation {
-        token: 0,
+        operator: crate::history::Operator::default(),
         queue: "q".to_owned(),
         action: crate::Action::Delete,
         selector: String::new(),

@@ -1,20 +1,20 @@
 //! Plays the rest of the node: a log, a store that applies what is committed,
 //! and answers to reads. Nothing happens unless a test says so.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use prost::Message as _;
 use replicamq_proto::store::v1::op::Kind;
 use replicamq_proto::store::v1::{Batch, Header, Message};
 
-use crate::admin::{Failure, Response};
+use crate::admin::{Failure, Request, Response};
 use crate::keyspace::failure::{QUEUE_KIND, parse};
 use crate::{
     Acknowledge, Boot, Broker, Command, ConnectionId, Decision, Delivery, DeliveryId,
-    DestinationKind, DestinationStatus, Disposition, Effect, Limits, LoadRequest, Note, Operated,
-    Operation, Policies, Receipt, Refusal, Send, Settings, Subscribe, SubscriptionId,
-    TransactionId, Xa, XaStep, Xid,
+    DestinationKind, DestinationStatus, Disposition, Effect, Limits, LoadRequest, Note, Operation,
+    Policies, Progress, Receipt, Refusal, Send, Settings, Subscribe, SubscriptionId, TransactionId,
+    Xa, XaStep, Xid,
 };
 
 pub(super) const A: ConnectionId = ConnectionId(1);
@@ -70,8 +70,10 @@ pub(super) struct Harness {
     pub(super) read_only: Vec<Receipt>,
     /// The last answer.
     pub(super) recovered: Vec<Xid>,
-    /// Answers to operators, by token.
-    pub(super) operated: BTreeMap<u64, Operated>,
+    /// The tokens of the unanswered operations.
+    operating: BTreeSet<u64>,
+    /// The answers to operations, by token. Those to other requests are in `answered`.
+    pub(super) operated: BTreeMap<u64, Result<Progress, Refusal>>,
     pub(super) answered: BTreeMap<u64, Result<Response, Failure>>,
     /// Connections that wait for room, and whether each is read no further.
     pub(super) waiting: BTreeMap<ConnectionId, bool>,
@@ -104,6 +106,7 @@ impl Harness {
             chunks: VecDeque::new(),
             read_only: Vec::new(),
             recovered: Vec::new(),
+            operating: BTreeSet::new(),
             operated: BTreeMap::new(),
             answered: BTreeMap::new(),
             waiting: BTreeMap::new(),
@@ -294,24 +297,22 @@ impl Harness {
 
     // What operators do.
 
-    pub(super) fn decide_about(&mut self, xid: &Xid, decision: Decision) -> Receipt {
-        let receipt = self.receipt();
-        let mut effects = Vec::new();
-        self.broker
-            .decide((xid, decision, receipt), self.now_ms, &mut effects);
-        self.take(effects);
-        receipt
+    /// Returns the token of the request. A refusal also goes to `refusals`.
+    pub(super) fn decide_about(&mut self, xid: &Xid, decision: Decision) -> u64 {
+        let token = super::inspect::begin(self, Request::Decide(xid.clone(), decision));
+        if let Some(Err(Failure::Refused(refusal))) = self.answered.get(&token) {
+            self.refusals.push(refusal.clone());
+        }
+        token
     }
 
     /// One step of an operation; the answer comes under the token.
     pub(super) fn operate(&mut self, operation: &Operation) -> u64 {
-        let token = self.receipt().0;
-        let operation = Operation {
-            token,
-            ..operation.clone()
-        };
-        let mut effects = Vec::new();
-        self.broker.operate(operation, self.now_ms, &mut effects);
+        let (token, mut effects) = (self.receipt().0, Vec::new());
+        self.operating.insert(token);
+        let request = Request::Operate(operation.clone().into());
+        self.broker
+            .request(token, request, self.now_ms, &mut effects);
         self.take(effects);
         token
     }
@@ -341,13 +342,16 @@ impl Harness {
                 Effect::BrowseEnd { .. } => self.browse_ends += 1,
                 Effect::ReadOnly { receipt, .. } => self.read_only.push(receipt),
                 Effect::Branches { xids, .. } => self.recovered = xids,
-                Effect::Operated { token, outcome } => {
-                    assert!(
-                        self.operated.insert(token, outcome).is_none(),
-                        "answered once"
-                    );
+                Effect::Answered { token, outcome } if self.operating.remove(&token) => {
+                    let outcome = match *outcome {
+                        Ok(Response::Progress(progress)) => Ok(progress),
+                        Err(Failure::Refused(refusal)) => Err(refusal),
+                        other => panic!("an operation was answered with {other:?}"),
+                    };
+                    self.operated.insert(token, outcome);
                 }
                 Effect::Answered { token, outcome } => {
+                    assert!(!self.operated.contains_key(&token), "answered once");
                     assert!(self.answered.insert(token, *outcome).is_none());
                 }
                 Effect::Waits { connection, .. } => {

@@ -118,10 +118,7 @@ fn the_oldest_message_is_read_once_and_again_after_its_removal() {
     let mut harness = filled(Limits::default(), "ABC");
     let first_ms = harness.now_ms - 3;
     harness.fail_over(0);
-    let known = |harness: &Harness| {
-        let status = harness.broker.destination(&queue()).unwrap();
-        harness.broker.destination_details(&status).oldest_ms
-    };
+    let known = |harness: &Harness| harness.broker.destination(&queue()).unwrap().oldest_ms;
     for arrival_ms in [first_ms, first_ms + 1] {
         assert_eq!(known(&harness), None);
         let oldest = ask(&mut harness, Request::Oldest(queue()));

@@ -26,7 +26,7 @@ fn filled(count: u64) -> Harness {
 
 pub(super) fn operation(action: Action) -> Operation {
     Operation {
-        token: 0,
+        operator: crate::history::Operator::default(),
         queue: "q".to_owned(),
         action,
         selector: String::new(),

@@ -267,7 +267,7 @@ fn operators_empty_it_and_it_goes_on() {
     one_at_a_time(&mut harness);
     send_all(&mut harness, &["4a", "4b", "9a", "0a", "4c", "4d", "4e"]);
     let purge = Operation {
-        token: 0,
+        operator: crate::history::Operator::default(),
         queue: "q".to_owned(),
         action: Action::Delete,
         selector: String::new(),

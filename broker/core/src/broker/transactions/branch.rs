@@ -7,7 +7,7 @@ use prost::Message as _;
 
 use crate::api::command::{Command, Decision, Disposition, Xa, XaStep};
 use crate::api::effect::Effect;
-use crate::api::ids::{ConnectionId, Receipt, TransactionId};
+use crate::api::ids::{Receipt, TransactionId};
 use crate::api::refusal::{BranchFault, Refusal};
 use crate::broker::Broker;
 use crate::keyspace::branch::{self, Part, Record};
@@ -435,35 +435,13 @@ impl Broker {
         stored.map(status).collect()
     }
 
-    /// An operator decides in place of a transaction manager that does not come back. The answer
-    /// goes to [`ConnectionId::OPERATOR`].
-    pub fn decide(
-        &mut self,
-        (xid, decision, receipt): (&Xid, Decision, Receipt),
-        now_ms: u64,
-        effects: &mut Vec<Effect>,
-    ) {
-        self.now_ms = now_ms;
-        let connection = ConnectionId::OPERATOR;
-        match self.decided(xid, decision, effects) {
-            Ok(safe) => self.answer(connection, Some(receipt), safe, effects),
-            Err(refusal) => effects.push(Effect::Refused {
-                connection,
-                receipt: Some(receipt),
-                refusal,
-            }),
-        }
-        self.await_release(connection, None);
-        self.outbox.urge();
-        self.finish_step(effects);
-    }
-
-    fn decided(
+    /// An operator decides in place of a transaction manager that does not come back.
+    pub(in crate::broker) fn decide(
         &mut self,
         xid: &Xid,
         decision: Decision,
         effects: &mut Vec<Effect>,
-    ) -> Result<Safe, Refusal> {
+    ) -> Result<(), Refusal> {
         let &Branch {
             transaction,
             stage,
@@ -479,13 +457,14 @@ impl Broker {
         let is_commit = match decision {
             Decision::Commit => true,
             Decision::Rollback => false,
-            Decision::Forget => return self.forget_branch(xid),
+            Decision::Forget => return self.forget_branch(xid).map(drop),
         };
         if is_commit {
             self.commit_branch(xid, false, effects)?;
         } else {
             self.roll_back_branch(xid, effects)?;
         }
+        self.staging.release_without_receipt();
         // Its transaction manager may come back all the same, and is told then.
         let record = Record {
             owner: owner.clone(),
@@ -503,7 +482,7 @@ impl Broker {
         };
         self.branches.by_xid.insert(xid.clone(), branch);
         self.branches.stored += 1;
-        Ok(self.outbox.this_batch())
+        Ok(())
     }
 }
 

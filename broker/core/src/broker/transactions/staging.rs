@@ -61,6 +61,11 @@ impl Staging {
         waiters.any(|(id, _)| id == connection)
     }
 
+    /// Keeps the release of an operator's commit from being attributed to the next command of a client.
+    pub(super) fn release_without_receipt(&mut self) {
+        self.has_new_release = false;
+    }
+
     /// A transaction number that no record in the store has.
     pub(in crate::broker) fn reserve_number(&mut self) -> u64 {
         self.next += 1;

@@ -44,7 +44,6 @@ enum Getter {
     Bridge(fn(&Bridge, &Facts) -> Value),
     Producer(fn(&wire::ProducerStatus, &Facts) -> Value),
     Connector(fn(&str, &Facts) -> Value),
-    // These are null while the master runs release 0.2.0.
     BrokerUsage(fn(&BrokerStatistics, &Facts) -> Value),
     DestinationUsage(fn(&DestinationStatistics) -> Value),
     Cursor(fn(Cache) -> Value),

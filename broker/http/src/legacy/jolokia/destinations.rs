@@ -1,4 +1,4 @@
-//! Fetches destinations with their statistics. A master of release 0.2.0 has neither those nor temporary destinations.
+//! Fetches destinations with their statistics.
 
 use replicamq::host::{AdminError, AdminHandle};
 use replicamq_proto::admin::v1 as wire;
@@ -41,21 +41,9 @@ pub(super) async fn list(
     kind: &str,
     search: &str,
 ) -> Result<Vec<wire::DestinationStatus>, AdminError> {
-    let mut all = with_mqtt(admin, kind, search).await?;
+    let mut all = lists::managed(admin, kind, search).await?;
     all.retain(|one| one.statistics.as_ref().is_none_or(|own| !own.is_mqtt));
     Ok(all)
-}
-
-pub(super) async fn with_mqtt(
-    admin: &AdminHandle,
-    kind: &str,
-    search: &str,
-) -> Result<Vec<wire::DestinationStatus>, AdminError> {
-    match lists::managed(admin, kind, search).await {
-        Err(error) if error.is_unimplemented() && is_temporary(kind) => Ok(Vec::new()),
-        Err(error) if error.is_unimplemented() => lists::destinations(admin, kind, search).await,
-        listed => listed,
-    }
 }
 
 /// The destinations whose encoded name may be `name`. The broker counts this as their use.
@@ -72,7 +60,7 @@ pub(super) async fn named(
     let ambiguous = ['_', '?', '=', '*'];
     if found.is_empty() && name.contains(ambiguous) {
         let certain = name.split(ambiguous).max_by_key(|part| part.len());
-        for one in with_mqtt(admin, kind, certain.unwrap_or("")).await? {
+        for one in lists::managed(admin, kind, certain.unwrap_or("")).await? {
             if encode(&one.name) == encode(&name) {
                 found.extend(get(admin, request(&one)).await?);
             }
@@ -85,14 +73,8 @@ async fn get(
     admin: &AdminHandle,
     request: wire::DestinationRequest,
 ) -> Result<Option<wire::DestinationStatus>, AdminError> {
-    let found = match admin.get_managed(request.clone()).await {
-        Err(error) if error.is_unimplemented() => {
-            admin.get_destination(request).await.map(|one| one.status)
-        }
-        found => found.map(Some),
-    };
-    match found {
+    match admin.get_managed(request).await {
         Err(AdminError::NotFound(_) | AdminError::Invalid(_)) => Ok(None),
-        found => found,
+        found => found.map(Some),
     }
 }

@@ -112,14 +112,8 @@ impl Subscriber {
         }
     }
 
-    /// A master of release 0.2.0 reports only the numbers from which they are derived.
     pub(super) fn counts(&self) -> Counts {
-        let one = &self.consumer;
-        self.statistics.counts.unwrap_or(Counts {
-            enqueued: one.dispatched + one.pending,
-            dispatched: one.dispatched,
-            dequeued: one.dispatched.saturating_sub(one.in_flight),
-        })
+        self.statistics.counts.unwrap_or_default()
     }
 
     /// Whether one of its names or wildcards covers this destination.
@@ -155,11 +149,9 @@ pub(super) async fn list(
             let consumer = active.remove(&(durable.connection, durable.name.clone()));
             all.push(Subscriber::of_durable(durable, consumer));
         }
-        let mut sessions = lists::mqtt_sessions(admin, "").await?;
-        // A master of release 0.2.0 sends no patterns.
-        sessions.retain(|one| one.subscriptions.iter().all(|own| !own.pattern.is_empty()));
+        let sessions = lists::mqtt_sessions(admin, "").await?;
         let queues = if destination.is_none() && !sessions.is_empty() {
-            destinations::with_mqtt(admin, "queue", "").await?
+            lists::managed(admin, "queue", "").await?
         } else {
             Vec::new()
         };

@@ -18,6 +18,11 @@ const PAGE_MAX: usize = 1_000;
 /// The kind that every role may list.
 const PUBLIC_KIND: &str = "policy";
 
+/// Whether every role may list this kind. The empty kind lists those that the caller may see.
+pub(in crate::admin) fn is_public(kind: &str) -> bool {
+    ["", PUBLIC_KIND].contains(&kind)
+}
+
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, AdminError> + Send + 'static,
 ) -> Result<T, AdminError> {
@@ -38,7 +43,6 @@ impl AdminHandle {
         &self,
         request: &wire::GetDefinitionsRequest,
     ) -> Result<wire::GetDefinitionsResponse, AdminError> {
-        self.require(Role::Admin, "view definitions", "all")?;
         let (with_hashes, with_text) = (request.with_hashes, !request.history_only);
         if with_text {
             budget::reserve_response(DEFINITIONS_BYTES_MAX).await;
@@ -84,9 +88,8 @@ impl AdminHandle {
         &self,
         request: &wire::ListDefinitionsRequest,
     ) -> Result<wire::ListDefinitionsResponse, AdminError> {
-        if !["", PUBLIC_KIND].contains(&request.kind.as_str()) {
+        if !is_public(&request.kind) {
             DefinitionKind::named(&request.kind).map_err(AdminError::Invalid)?;
-            self.require(Role::Admin, "view definitions", &request.kind)?;
         }
         let current = self.definitions_in_force().await?;
         let (request, is_admin) = (request.clone(), self.caller.has(Role::Admin));

@@ -12,7 +12,8 @@ use tokio::time::timeout;
 
 use super::basis::Document;
 use super::{Basis, Effective, copy, off_thread};
-use crate::admin::handle::forwarded;
+use crate::admin::calls::rpc;
+use crate::admin::forward::forward;
 use crate::admin::{AdminError, AdminHandle, Caller, Role};
 use crate::base::repeats::Repeats;
 
@@ -146,15 +147,14 @@ impl AdminHandle {
             .commit_definitions(0, definitions, summary.to_owned())
             .await
         {
-            Err(error) if error.is_conflict() => Ok(()),
+            Err(AdminError::Conflict(_)) => Ok(()),
             stored => stored.map(|_| change.record(Ok(1))),
         }
     }
 
     async fn fetch_definitions(&self, master: &str) -> Result<StoredDefinitions, AdminError> {
         let request = wire::FollowDefinitionsRequest {};
-        let (mut client, request) = self.to_master_patiently(master, request).await?;
-        let answer = forwarded(client.follow_definitions(request).await)?;
+        let answer = forward::<rpc::FollowDefinitions>(self, master, request).await?;
         Ok(StoredDefinitions {
             version: answer.version,
             document: answer.toml.into(),
@@ -183,15 +183,13 @@ impl AdminHandle {
         Ok(())
     }
 
-    /// The call of this name in `admin.proto`.
-    pub(in crate::admin) async fn follow_definitions(
+    pub(in crate::admin) async fn own_follow_definitions(
         &self,
-        _: wire::FollowDefinitionsRequest,
+        _: &wire::FollowDefinitionsRequest,
     ) -> Result<wire::FollowDefinitionsResponse, AdminError> {
-        let (action, target) = ("fetch", "the definitions");
-        self.require(Role::Admin, action, target)?;
         if self.caller.via.is_none() {
-            return Err(self.deny(action, target, "this call is for nodes: use GetDefinitions"));
+            let reason = "this call is for nodes: use GetDefinitions";
+            return Err(self.deny("fetch", "the definitions", reason));
         }
         // Without its lease, a master may have a successor with a newer version.
         let has_lease = self

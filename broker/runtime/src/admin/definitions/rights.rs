@@ -6,7 +6,6 @@ use replicamq_core::Principal;
 use replicamq_proto::admin::v1::ForwardedCaller;
 
 use super::lockout::{clients_have_roles, issuers_with_roles};
-use crate::admin::guard::ADMIN;
 use crate::admin::{AdminHandle, Role, Source};
 
 /// The values of `ForwardedCaller.login`.
@@ -56,8 +55,7 @@ impl AdminHandle {
         let config = &effective.config;
         let by_groups = Role::of(&principal, &config.admin_access.roles);
         let is_in_process = caller.address.parse::<std::net::SocketAddr>().is_err();
-        // Earlier releases do not say how the user logged in.
-        let own = if caller.login == BUILT_IN || caller.login.is_empty() && caller.user == ADMIN {
+        let own = if caller.login == BUILT_IN {
             let has_default_login = guard.is_open() || !guard.authenticator.has_accounts();
             (is_in_process || guard.token().is_some() || has_default_login).then_some(Role::Admin)
         } else if caller.login == TOKEN {

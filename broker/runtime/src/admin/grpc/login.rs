@@ -15,7 +15,7 @@ use replicamq_quorum::NodeId;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
 
-use crate::admin::{AdminHandle, Caller, PeerInfo, Source, parse_authorization};
+use crate::admin::{AdminHandle, Caller, PeerInfo, Source, calls, parse_authorization};
 use crate::auth::LoginError;
 
 /// The metadata entry with the security token.
@@ -31,7 +31,7 @@ pub(super) async fn authenticate(
 ) -> Response {
     let (mut parts, body) = request.into_parts();
     let peer: PeerInfo = parts.extensions.remove().expect("the server adds it");
-    if is_anonymous_health_check(&admin, &parts) {
+    if is_public_without_login(&admin, &parts) {
         let principal = Arc::new(Principal::user("anonymous", [""; 0]));
         let caller = Caller::new(principal, None, Some(peer.address));
         parts.extensions.insert(admin.acting_for(caller));
@@ -49,11 +49,12 @@ pub(super) async fn authenticate(
     }
 }
 
-/// Such a call learns as much as `/health` tells.
-fn is_anonymous_health_check(admin: &AdminHandle, parts: &Parts) -> bool {
+/// Whether the call lacks the credentials that the port requires, and is one that needs no role.
+fn is_public_without_login(admin: &AdminHandle, parts: &Parts) -> bool {
     let has = |name| parts.headers.contains_key(name);
-    parts.uri.path() == "/replicamq.admin.v1.Admin/Health"
-        && !(admin.shared.guard.is_open() || has(TOKEN) || has("authorization"))
+    let name = parts.uri.path().strip_prefix("/replicamq.admin.v1.Admin/");
+    !(admin.shared.guard.is_open() || has(TOKEN) || has("authorization"))
+        && name.is_some_and(|name| calls::is_public(admin, name))
 }
 
 async fn caller(admin: &AdminHandle, parts: &Parts, peer: &PeerInfo) -> Result<Caller, Status> {
@@ -99,30 +100,15 @@ async fn caller(admin: &AdminHandle, parts: &Parts, peer: &PeerInfo) -> Result<C
             "wrong or missing token: a status request needs the security_token of the queried node",
         ));
     }
-    // Release 0.1.0 let anybody administer a broker without a token, but not read or send messages.
-    let is_messaging = matches!(
-        parts.uri.path().rsplit('/').next(),
-        Some(
-            "Browse"
-                | "Send"
-                | "Backup"
-                | "Import"
-                | "ImportBody"
-                | "ListTargets"
-                | "Export"
-                | "ExportBody"
-        )
-    );
-    let has_default_login = source.is_local && !guard.authenticator.has_accounts();
-    if guard.is_open() && (!is_messaging || has_default_login) {
-        let caller = Caller::system("anonymous", Some(peer.address));
-        return Ok(narrowed(admin, caller, forwarded, source).await);
+    if !guard.is_open() {
+        return Err(Status::unauthenticated(guard.refuse_anonymous(source)));
     }
-    guard.log_refusal(source, "refused an admin request without a login");
-    Err(Status::unauthenticated(format!(
-        "a login is required. {}",
-        guard.login_hint()
-    )))
+    let has_default_login = source.is_local && !guard.authenticator.has_accounts();
+    let caller = Caller {
+        anonymous: (!has_default_login).then_some(source),
+        ..Caller::system("anonymous", Some(peer.address))
+    };
+    Ok(narrowed(admin, caller, forwarded, source).await)
 }
 
 fn password_refusal(admin: &AdminHandle, password: &str, error: &LoginError) -> Status {

@@ -14,7 +14,7 @@ use replicamq_protocols::local::Preview;
 use super::causes::CAUSE;
 use super::durable::Backlog;
 use super::{STORED_PAGE_MAX, mismatched, page_size, property, required};
-use crate::admin::{AdminError, AdminHandle, budget};
+use crate::admin::{AdminError, AdminHandle, Role, budget};
 
 pub(super) const BODY_BYTES_MAX: usize = 16 << 20;
 
@@ -111,7 +111,7 @@ impl<'a> Scan<'a> {
 }
 
 /// An upper bound for the size of the bodies in the response.
-pub(in crate::admin) fn browsed_bytes_max(request: &wire::BrowseRequest) -> usize {
+fn browsed_bytes_max(request: &wire::BrowseRequest) -> usize {
     let each = BODY_BYTES_MAX.min(request.body_bytes_max as usize);
     each.saturating_mul(page_size(request.limit, STORED_PAGE_MAX))
 }
@@ -127,6 +127,19 @@ impl AdminHandle {
             &mut Scan::new(self, &request.queue, request.from)?,
         )
         .await
+    }
+
+    /// Leaves the bodies out for a monitor, and reserves memory for the response.
+    pub(super) async fn permitted_page(
+        &self,
+        mut request: wire::BrowseRequest,
+    ) -> wire::BrowseRequest {
+        if !self.caller.has(Role::Operator) {
+            request.body_bytes_max = 0;
+        }
+        // A replica needs the memory too, for the answer of the master.
+        budget::reserve_response(browsed_bytes_max(&request)).await;
+        request
     }
 
     pub(super) fn parse_selector(&self, text: &str) -> Result<Option<Selector>, AdminError> {

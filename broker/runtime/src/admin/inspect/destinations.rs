@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use replicamq_core::DestinationStatus;
-use replicamq_core::admin::{Destination, DestinationDetails, Request, Response};
+use replicamq_core::admin::{Destination, Request, Response};
+use replicamq_core::{DestinationDetails, DestinationStatus};
 use replicamq_proto::admin::v1 as wire;
 use replicamq_transport::clock;
 
@@ -94,15 +94,9 @@ impl AdminHandle {
         last: Option<DestinationStatus>,
         limit: usize,
     ) -> Result<Vec<Listed>, AdminError> {
-        let found = self.query(move |broker| {
-            let statuses = broker.destinations_after(last.as_ref(), limit).into_iter();
-            let detailed = statuses.map(|status| (broker.destination_details(&status), status));
-            Ok(detailed.collect::<Vec<_>>())
-        });
-        let found = found.await?.into_iter();
-        let mut page: Vec<_> = found
-            .map(|(details, status)| listed(status, &details))
-            .collect();
+        let found =
+            self.query(move |broker| Ok(broker.destination_details_after(last.as_ref(), limit)));
+        let mut page: Vec<_> = found.await?.into_iter().map(listed).collect();
         self.monitor()
             .add_rates(page.iter_mut().map(|(one, _)| one));
         Ok(page)
@@ -143,17 +137,15 @@ impl AdminHandle {
     ) -> Result<wire::DestinationDetail, AdminError> {
         let named = destination(&request.kind, &request.name)?;
         let found = self.query(move |broker| {
-            let status = broker.destination(&named)?;
             Ok((
-                broker.destination_details(&status),
-                status,
+                broker.destination(&named)?,
                 broker.stalls(&named)?,
                 broker.effective(&named)?,
                 named,
             ))
         });
-        let (details, status, found, enforced, named) = found.await?;
-        let mut one = [listed(status, &details)];
+        let (details, found, enforced, named) = found.await?;
+        let mut one = [listed(details)];
         self.read_ages(&mut one, AGES_TIMEOUT).await;
         let [(mut status, _)] = one;
         self.monitor().add_rates([&mut status]);
@@ -237,7 +229,7 @@ impl AdminHandle {
     }
 }
 
-pub(super) fn listed(status: DestinationStatus, details: &DestinationDetails) -> Listed {
+pub(super) fn listed(details: DestinationDetails) -> Listed {
     let [min, average, max] = details.enqueue_times_ms;
     let status = wire::DestinationStatus {
         producers: count(details.producers),
@@ -255,7 +247,8 @@ pub(super) fn listed(status: DestinationStatus, details: &DestinationDetails) ->
             .copied()
             .map(convert::removal_count)
             .collect(),
-        ..convert::destination(status)
+        statistics: details.statistics,
+        ..convert::destination(details.status)
     };
     (status, details.oldest_ms.is_none())
 }

@@ -7,7 +7,7 @@ use replicamq_core::{Principal, Scope};
 use replicamq_proto::admin::v1 as wire;
 
 use super::required;
-use crate::admin::{AdminError, AdminHandle, Role};
+use crate::admin::{AdminError, AdminHandle};
 
 /// The name and the group of every client of a broker without logins.
 const ANONYMOUS: &str = "anonymous";
@@ -19,7 +19,6 @@ impl AdminHandle {
         &self,
         request: &wire::ExplainRequest,
     ) -> Result<wire::Explanation, AdminError> {
-        self.require(Role::Admin, "explain", &request.destination)?;
         let usage = usage(&request.action)?;
         let destination = required("destination", &request.destination)?;
         let name = required("user", &request.user)?;

@@ -14,7 +14,7 @@ use replicamq_core::{Address, DestinationKind};
 use replicamq_proto::admin::v1 as wire;
 use replicamq_transport::clock;
 
-pub(in crate::admin) use self::change::history_target;
+pub(in crate::admin) use self::change::history_audit;
 pub(super) use self::copy::queued;
 use self::filter::{Filter, parse_destination};
 use super::{STORED_PAGE_MAX, TURN_ENTRIES_MAX, mismatched, page, page_size, searcher};

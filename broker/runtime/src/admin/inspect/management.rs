@@ -1,7 +1,7 @@
 //! The calls that exist for the management beans.
 
 use replicamq_core::admin::{Destination, ManagedName, ProducerStatus, Request, StatisticsOf};
-use replicamq_core::{ConnectionId, ManagedDestination};
+use replicamq_core::{ConnectionId, DestinationDetails};
 use replicamq_proto::admin::v1 as wire;
 
 use super::browse::{Scan, Scanned};
@@ -26,7 +26,7 @@ impl AdminHandle {
         &self,
         request: &wire::ListManagedRequest,
     ) -> Result<wire::ListDestinationsResponse, AdminError> {
-        let mut all = all_pages(|last: Option<ManagedDestination>| async move {
+        let mut all = all_pages(|last: Option<DestinationDetails>| async move {
             let last = last.map(|one| one.status.name).unwrap_or_default();
             let last = managed_name(&request.kind, &last)?;
             self.query(move |broker| Ok(broker.managed_destinations_after(&last, TURN_ENTRIES_MAX)))
@@ -153,12 +153,11 @@ pub(super) fn managed_name(kind_name: &str, name: &str) -> Result<ManagedName, A
     })
 }
 
-fn status(one: ManagedDestination, kind: &str) -> wire::DestinationStatus {
+fn status(one: DestinationDetails, kind: &str) -> wire::DestinationStatus {
     wire::DestinationStatus {
         kind: kind.to_owned(),
-        statistics: Some(one.statistics.into()),
         stuck_ms: 0,
-        ..listed(one.status, &one.details).0
+        ..listed(one).0
     }
 }
 

@@ -16,8 +16,7 @@ use tonic::Status;
 use super::browse::{BODY_BYTES_MAX, Scan, body, detail};
 use super::durable::Backlog;
 use super::{parse_cursor, required};
-use crate::admin::handle::forwarded;
-use crate::admin::{AdminError, AdminHandle, Role, budget};
+use crate::admin::{AdminError, AdminHandle, budget};
 
 /// The limit for a body that cannot be decoded chunk by chunk, such as a compressed one.
 const DECODED_BYTES_MAX: usize = 128 << 20;
@@ -76,24 +75,13 @@ impl AdminHandle {
         ))
     }
 
-    /// The call `ReadBody` in `admin.proto`.
-    pub async fn stream_body(
+    pub(in crate::admin) async fn own_read_body(
         &self,
-        request: wire::MessageLocator,
+        request: &wire::MessageLocator,
     ) -> Result<BodyStream, AdminError> {
-        self.require(Role::Operator, "read a message body", &request.name)?;
         // A reservation also gives the response a deadline, so a stalled client cannot pin the body forever.
         budget::reserve_response(4 * CHUNK_BYTES).await;
-        let message = match self.locate(&request).await {
-            Err(AdminError::NotMaster(_)) if self.caller.via.is_some() => {
-                return Err(AdminError::no_master());
-            }
-            Err(AdminError::NotMaster(master)) => {
-                let (mut client, request) = self.to_master_patiently(&master, request).await?;
-                return Ok(forwarded(client.read_body(request).await)?.boxed());
-            }
-            found => found?.message,
-        };
+        let message = self.locate(request).await?.message;
         let body = message.external_body.as_deref().cloned();
         let Some((body, transcoder)) = body.zip(Preview::transcoder(&message)) else {
             return self.decoded_body(message).await;

@@ -163,14 +163,21 @@ impl AdminHandle {
         &self,
         request: &wire::DeleteRetainedRequest,
     ) -> Result<wire::Affected, AdminError> {
-        let name = match (&*request.topic, &*request.name) {
-            (topic, "") if !topic.is_empty() => {
-                mqtt_names::broker_name(topic).map_err(AdminError::Invalid)?
-            }
-            ("", name) if !name.is_empty() => name.to_owned(),
-            _ => return Err(AdminError::Invalid("give either topic or name".to_owned())),
-        };
-        self.commit(Request::DeleteRetained(name)).await
+        self.commit(Request::DeleteRetained(retained_name(request)?))
+            .await
+    }
+}
+
+/// The broker's name of the request's topic.
+pub(in crate::admin) fn retained_name(
+    request: &wire::DeleteRetainedRequest,
+) -> Result<String, AdminError> {
+    match (&*request.topic, &*request.name) {
+        (topic, "") if !topic.is_empty() => {
+            mqtt_names::broker_name(topic).map_err(AdminError::Invalid)
+        }
+        ("", name) if !name.is_empty() => Ok(name.to_owned()),
+        _ => Err(AdminError::Invalid("give either topic or name".to_owned())),
     }
 }
 

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use replicamq_proto::admin::v1 as wire;
-use replicamq_proto::admin::v1::admin_client::AdminClient;
 use replicamq_transport::clock;
 use tokio::time::MissedTickBehavior;
-use tonic::metadata::MetadataMap;
-use tonic::transport::Channel;
-use tonic::{Code, Request};
+use tonic::Code;
 
 use super::charts::{CHARTS_MAX, INTERVAL_MS, Key, Reading};
+use crate::admin::calls::rpc::CopyHistory;
+use crate::admin::dispatch::Call;
+use crate::admin::forward;
 use crate::admin::{AdminError, AdminHandle};
 
 /// The pause after the master has refused a copy, which it may log each time.
@@ -30,17 +30,18 @@ struct Sampler {
 
 #[expect(clippy::large_enum_variant, reason = "there is only one")]
 enum Link {
-    Open(AdminClient<Channel>, MetadataMap),
+    Open(forward::Link),
     Refused { until_ms: u64 },
 }
 
 impl AdminHandle {
-    pub(in crate::admin) fn own_history(
+    #[expect(clippy::unused_async, reason = "all calls have the same form")]
+    pub(in crate::admin) async fn own_history(
         &self,
-        request: wire::HistoryRequest,
+        request: &wire::HistoryRequest,
     ) -> Result<wire::HistoryResponse, AdminError> {
         let is_total = request.kind.is_empty() && request.name.is_empty();
-        let key = (!is_total).then(|| key(request.kind, request.name));
+        let key = (!is_total).then(|| key(&request.kind, &request.name));
         let mut charts = self.monitor().charts();
         Ok(wire::HistoryResponse {
             samples: charts.request(key.transpose()?, clock::monotonic_ms()),
@@ -48,15 +49,14 @@ impl AdminHandle {
         })
     }
 
-    pub(in crate::admin) async fn copy_history(
+    pub(in crate::admin) async fn own_copy_history(
         &self,
-        request: wire::CopyHistoryRequest,
+        request: &wire::CopyHistoryRequest,
     ) -> Result<wire::CopyHistoryResponse, AdminError> {
-        self.require_role()?;
         self.on_node(|engine| engine.require_leader()).await?;
         let mut charts = self.monitor().charts();
-        for one in request.requested.into_iter().take(CHARTS_MAX) {
-            charts.request(Some(key(one.kind, one.name)?), clock::monotonic_ms());
+        for one in request.requested.iter().take(CHARTS_MAX) {
+            charts.request(Some(key(&one.kind, &one.name)?), clock::monotonic_ms());
         }
         Ok(charts.export(request.after_ms))
     }
@@ -108,24 +108,23 @@ impl AdminHandle {
 
     /// Fetches the master's new samples, and returns the link for the next round.
     async fn copy(&self, master: &str, link: Option<Link>) -> Option<Link> {
-        let (mut client, metadata) = match link {
-            Some(Link::Open(client, metadata)) => (client, metadata),
+        let open = match link {
+            Some(Link::Open(open)) => open,
             Some(Link::Refused { until_ms }) if clock::monotonic_ms() < until_ms => return link,
             Some(Link::Refused { .. }) | None => {
-                let (client, request) = self.to_master(master, ()).await.ok()?;
-                (client, request.into_parts().0)
+                let opened = forward::Link::open(self, master, CopyHistory::TIMEOUT);
+                opened.await.ok()?
             }
         };
-        let mut request = Request::new(self.monitor().charts().copy_request());
-        request.metadata_mut().clone_from(&metadata);
-        let answer = client.copy_history(request).await;
+        let request = self.monitor().charts().copy_request();
+        let answer = open.call::<CopyHistory>(request).await;
         let now_ms = clock::monotonic_ms();
         match answer {
             Ok(copy) => {
-                self.monitor().charts().import(copy.into_inner(), now_ms);
-                Some(Link::Open(client, metadata))
+                self.monitor().charts().import(copy, now_ms);
+                Some(Link::Open(open))
             }
-            Err(status) if matches!(status.code(), Code::Unauthenticated | Code::Unimplemented) => {
+            Err(AdminError::Forwarding(status)) if status.code() == Code::Unauthenticated => {
                 let until_ms = now_ms + REFUSAL_PAUSE_MS;
                 Some(Link::Refused { until_ms })
             }
@@ -134,8 +133,8 @@ impl AdminHandle {
     }
 }
 
-fn key(kind: String, name: String) -> Result<Key, AdminError> {
-    if !matches!(kind.as_str(), "queue" | "topic") {
+fn key(kind: &str, name: &str) -> Result<Key, AdminError> {
+    if !matches!(kind, "queue" | "topic") {
         return Err(AdminError::Invalid(
             "kind must be queue or topic".to_owned(),
         ));
@@ -144,5 +143,5 @@ fn key(kind: String, name: String) -> Result<Key, AdminError> {
         let reason = format!("name must have 1 to {NAME_BYTES_MAX} bytes");
         return Err(AdminError::Invalid(reason));
     }
-    Ok((kind, name))
+    Ok((kind.to_owned(), name.to_owned()))
 }

@@ -2,7 +2,7 @@
 
 use std::iter::once;
 
-use replicamq_core::{BodyStep, Command, ConnectionId, Effect as ClientEffect, Note, Refusal};
+use replicamq_core::{BodyStep, Command, ConnectionId, Effect as ClientEffect, Note};
 use replicamq_node::{Event, Now};
 
 use super::Engine;
@@ -88,13 +88,6 @@ impl Engine {
                 }
                 return;
             }
-            ClientEffect::Operated { token, outcome } => {
-                if let Some(answer) = self.operators.remove(token) {
-                    let refused = |refusal: Refusal| AdminError::Refused(refusal.to_string());
-                    drop(answer.send(outcome.clone().map_err(refused)));
-                }
-                return;
-            }
         };
         if let ClientEffect::Waits { peer, reason, .. } = &effect {
             let reason = reason.to_string();
@@ -113,10 +106,6 @@ impl Engine {
         }
         if let ClientEffect::Refused { refusal, .. } = &effect {
             self.probe.monitor.quotas.count_refusal(refusal);
-        }
-        if connection == ConnectionId::OPERATOR {
-            self.decisions.hear(&self.node, &effect);
-            return;
         }
         self.clients.push(connection, effect);
     }

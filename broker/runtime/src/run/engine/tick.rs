@@ -45,8 +45,10 @@ impl Engine {
         self.spans
             .export(|is_stalled| self.node.take_spans(is_stalled));
         self.client_audit.summarize(clock::monotonic_ms());
-        self.discards
-            .update(self.node.removed(), clock::monotonic_ms());
+        self.discards.update(
+            crate::admin::convert::removed(&self.node),
+            clock::monotonic_ms(),
+        );
         let quorum = self.node.quorum();
         let now_ms = clock::monotonic_ms();
         let without = self.board.serving_master(quorum).is_none();

@@ -9,7 +9,7 @@ use replicamq_proto::management::v1::{
 use crate::api::address::{Address, DestinationKind};
 use crate::api::admin::{Destination, Failure, ManagedName, ProducerStatus};
 use crate::api::ids::ConnectionId;
-use crate::broker::{Broker, DestinationStatus, ManagedDestination};
+use crate::broker::{Broker, DestinationDetails, DestinationStatus};
 use crate::state::connection::{Source, Subscription};
 use crate::state::queue::feed::Feed;
 use crate::state::topic::collection::DurableKey;
@@ -37,7 +37,7 @@ impl Broker {
     }
 
     /// One destination with its statistics.
-    pub fn managed_destination(&self, name: &ManagedName) -> Result<ManagedDestination, Failure> {
+    pub fn managed_destination(&self, name: &ManagedName) -> Result<DestinationDetails, Failure> {
         let target = self.managed(name)?;
         Ok(self.with_statistics(target, self.statuses(&[target]).remove(0)))
     }
@@ -47,7 +47,7 @@ impl Broker {
         &self,
         last: &ManagedName,
         most: usize,
-    ) -> Vec<ManagedDestination> {
+    ) -> Vec<DestinationDetails> {
         let Destination { kind, name } = &last.destination;
         let targets: Vec<Target> = if last.is_temporary {
             self.temporaries_after(*kind, name).take(most).collect()
@@ -64,16 +64,16 @@ impl Broker {
             .collect()
     }
 
-    fn with_statistics(&self, target: Target, mut status: DestinationStatus) -> ManagedDestination {
+    fn with_statistics(&self, target: Target, mut status: DestinationStatus) -> DestinationDetails {
         let (usage, queue) = match target {
             Target::Queue(key) => (&self.feeds[key].usage, Some(key)),
             Target::Topic(key) => (&self.topics[key].usage, None),
         };
         let (rare, policy) = (usage.rare(), self.policy_of(target));
-        let mut details = self.details_of(target);
         status.waiting = self.blocked_by(target);
         status.enqueued = status.enqueued.saturating_sub(rare.baseline.enqueued);
         status.dequeued = status.dequeued.saturating_sub(rare.baseline.dequeued) + rare.purged;
+        let mut details = self.details_of(target, status);
         details.expired = details.expired.saturating_sub(rare.baseline.expired);
         let statistics = DestinationStatistics {
             dispatched: usage.dispatched,
@@ -94,11 +94,8 @@ impl Broker {
             temp_bytes: self.temp_usage(),
             temp_bytes_max: self.limits.temp_bytes_max,
         };
-        ManagedDestination {
-            status,
-            details,
-            statistics,
-        }
+        details.statistics = Some(statistics.into());
+        details
     }
 
     fn cache_of(&self, feeds: &[Key<Feed>]) -> Cache {

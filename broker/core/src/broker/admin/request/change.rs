@@ -51,6 +51,11 @@ impl Broker {
         }
     }
 
+    pub(super) fn delete_retained_of(&mut self, topic: &str) -> Result<u64, Failure> {
+        let missing = || Failure::NotFound(format!("a retained message of {topic:?}"));
+        self.delete_retained(topic).then_some(1).ok_or_else(missing)
+    }
+
     pub(super) fn close_connection(
         &mut self,
         connection: ConnectionId,

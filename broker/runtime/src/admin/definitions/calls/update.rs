@@ -74,9 +74,7 @@ impl AdminHandle {
         let mut retries = 0;
         loop {
             match self.try_update(&proposal, expected, dry_run).await {
-                Err(error)
-                    if error.is_conflict() && expected.is_none() && retries < RETRIES_MAX =>
-                {
+                Err(AdminError::Conflict(_)) if expected.is_none() && retries < RETRIES_MAX => {
                     retries += 1;
                 }
                 outcome => return outcome,
@@ -93,7 +91,7 @@ impl AdminHandle {
         let current = self.definitions_in_force().await?;
         let mut version = current.version;
         if let Some(expected) = expected.filter(|expected| *expected != version) {
-            return Err(AdminError::conflict(format!(
+            return Err(AdminError::Conflict(format!(
                 "the definitions were changed meanwhile: the current version is {version}, not {expected}; review it and try again"
             )));
         }

@@ -10,6 +10,7 @@ use replicamq_transport::clock;
 
 use super::filter::Filter;
 use super::{STEP_TIME, ask, outline};
+use crate::admin::audit::{Audit, custom, dry_run};
 use crate::admin::{AdminError, AdminHandle};
 
 /// The last time that RFC 3339 can express.
@@ -148,8 +149,24 @@ async fn change_page(
     Ok(changed.refusal)
 }
 
-/// The object of the audit line.
-pub(in crate::admin) fn history_target(request: &wire::ChangeHistoryRequest) -> String {
+/// A step that has changed nothing gets no audit line, unless it is the last.
+pub(in crate::admin) fn history_audit(
+    action: &'static str,
+    request: &wire::ChangeHistoryRequest,
+) -> Audit<wire::ChangeHistoryResponse> {
+    let object = dry_run(request.dry_run, &history_target(request));
+    custom(
+        action,
+        object,
+        |_, change, step: Result<&wire::ChangeHistoryResponse, _>| {
+            if !step.is_ok_and(|step| step.count == 0 && step.next.is_some()) {
+                change.record(step.map(|step| step.count));
+            }
+        },
+    )
+}
+
+fn history_target(request: &wire::ChangeHistoryRequest) -> String {
     let filter = request.filter.clone().unwrap_or_default();
     let number = |it: u64| {
         if it == 0 {
