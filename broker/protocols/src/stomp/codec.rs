@@ -141,7 +141,7 @@ impl Decoder {
     /// The most that the input may have to hold of the frame at hand.
     pub(super) fn held_bytes_max(&self) -> usize {
         match self.wanted() {
-            0 if self.is_chunked => CHUNK_BYTES + 1,
+            0 if self.is_chunked => self.body_bytes_max().min(CHUNK_BYTES) + 1,
             0 => self.body_bytes_max().saturating_add(1),
             wanted => wanted,
         }

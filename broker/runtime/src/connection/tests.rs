@@ -152,7 +152,17 @@ impl Port {
 
     /// Where the next SEND goes.
     async fn sent_to(&mut self) -> String {
-        destination(&self.next().await)
+        loop {
+            let mut input = self.next().await;
+            // The chunks of a large body precede their send.
+            if let Input::Commands { commands, .. } = &mut input {
+                commands.retain(|command| !matches!(command, Command::Body(_)));
+                if commands.is_empty() {
+                    continue;
+                }
+            }
+            return destination(&input);
+        }
     }
 
     async fn next(&mut self) -> Input {

@@ -33,6 +33,7 @@ fn each_number_of_things_has_a_limit() {
         ..Limits::default()
     };
     let mut harness = Harness::connected(limits);
+    harness.run();
     harness.connect(ConnectionId(4), None);
     harness.subscribe(A, 1, "a");
     harness.subscribe(A, 1, "a");

@@ -69,6 +69,7 @@ fn in_a_transaction_it_waits_for_the_commit() {
         transaction_bytes_max: 2_000,
         ..Limits::default()
     });
+    harness.run();
     let send = |harness: &mut Harness, body: &str| {
         harness.begin(A, 1);
         harness.send_with(A, message("a,b", body), |send| {

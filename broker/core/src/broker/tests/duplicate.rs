@@ -111,6 +111,7 @@ fn a_flood_of_volatile_messages_makes_no_stored_key_forgotten() {
 #[test]
 fn keys_of_volatile_messages_are_not_stored() {
     let mut harness = Harness::connected(Limits::default());
+    harness.run();
     for _ in 0..2 {
         harness.send_with(A, volatile("q", "x"), |send| {
             send.duplicate_key = Some("k".to_owned());

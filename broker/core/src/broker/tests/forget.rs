@@ -51,12 +51,7 @@ fn what_nobody_used_for_long_is_forgotten() {
     assert_eq!(names(&harness), ["q", "t"]);
     rest(&mut harness, AFTER_MS);
     assert_eq!(names(&harness), [""; 0]);
-    assert!(
-        harness
-            .store
-            .keys()
-            .all(|key| key[0] == b'W' || key[0] == b'w')
-    );
+    assert!(harness.store.keys().all(|key| b"VWw".contains(&key[0])));
     // The same connection, which knew where its last send went.
     let receipt = harness.send(A, T, "2");
     harness.send(A, "q", "2");

@@ -17,7 +17,7 @@ fn the_first_batch_raises_any_store_to_the_minimum_format() {
         let mut harness = Harness::with(Limits::default());
         let record =
             earlier.map(|it| (vec![format::KIND].into(), it.to_be_bytes().to_vec().into()));
-        harness.store.extend(record);
+        harness.store = record.into_iter().collect();
         harness.fail_over(0);
         harness.fail_over(1);
         assert_eq!(stored_format(&harness), MINIMUM);

@@ -165,6 +165,7 @@ fn an_uncommitted_message_may_survive_a_failover_or_not() {
 #[test]
 fn a_volatile_message_is_seen_at_once_and_never_stored() {
     let mut harness = Harness::connected(Limits::default());
+    harness.run();
     harness.subscribe(B, 1, "q");
     let receipt = harness.send_with(A, volatile("q", "one"), |_| {});
     assert!(harness.has_receipt(receipt));
@@ -332,6 +333,7 @@ fn a_message_over_the_limit_is_refused() {
         ..Limits::default()
     };
     let mut harness = Harness::connected(limits);
+    harness.run();
     harness.send(A, "q", &"x".repeat(100));
     assert!(matches!(
         harness.refusals[..],

@@ -279,10 +279,10 @@ fn new_messages_wait_once_no_more_redeliveries_can_be_parked() {
             .limit
             .contains("redeliveries")
     );
-    after(&mut harness, 1);
-    while let Some(delivery) = harness.deliveries.pop_front() {
-        harness.accept(&delivery);
-        harness.run();
+    while !after(&mut harness, 1).is_empty() {
+        for delivery in harness.delivered() {
+            harness.accept(&delivery);
+        }
     }
     assert_eq!((harness.depth("q"), harness.stored(b'm')), (0, 0));
 }

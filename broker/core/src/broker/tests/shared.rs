@@ -33,6 +33,7 @@ fn send_numbers(harness: &mut Harness, numbers: std::ops::Range<u64>) {
 #[test]
 fn its_consumers_compete_and_others_are_served_as_ever() {
     let mut harness = Harness::connected(Limits::default());
+    harness.run();
     share(&mut harness, A, 1);
     share(&mut harness, B, 1);
     harness.subscribe(C, 1, T);
@@ -40,7 +41,7 @@ fn its_consumers_compete_and_others_are_served_as_ever() {
     assert_eq!(harness.bodies_of(A), ["0", "2"]);
     assert_eq!(harness.bodies_of(B), ["1"]);
     assert_eq!(harness.bodies_of(C), ["0", "1", "2"]);
-    assert!(harness.store.is_empty(), "nothing of it is stored");
+    assert_eq!(harness.batches, 1, "only the format is stored");
     // What one gives back goes to another.
     harness.delivered();
     harness.unsubscribe(A, 1);

@@ -8,6 +8,7 @@ const T: &str = "/topic/t";
 #[test]
 fn every_subscriber_gets_its_own_copy_and_nothing_is_stored() {
     let mut harness = Harness::connected(Limits::default());
+    harness.run();
     harness.send(C, T, "before anybody came");
     harness.subscribe(A, 1, T);
     harness.subscribe(A, 2, T);

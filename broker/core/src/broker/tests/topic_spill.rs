@@ -183,9 +183,10 @@ fn a_temporary_topic_follows_the_rule_for_all_topics() {
 #[test]
 fn a_backlog_that_fits_in_memory_is_not_written() {
     let mut harness = subscribed(Limits::default(), T, plain);
+    harness.run();
     harness.burst(T, 0..5_000);
     assert_eq!(harness.read_all(A), first_and(1..5_000));
-    assert_eq!(harness.batches, 0);
+    assert_eq!(harness.batches, 1, "only the format is stored");
 }
 
 #[test]

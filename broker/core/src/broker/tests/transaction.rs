@@ -144,6 +144,7 @@ fn a_transaction_over_a_limit_can_only_be_aborted() {
         ..Limits::default()
     };
     let mut harness = Harness::connected(limits);
+    harness.run();
     for (bodies, limit) in [([1, 1, 1, 1], 3), ([1, 5_000, 1, 1], 5_000)] {
         harness.begin(A, 1);
         for bytes in bodies {

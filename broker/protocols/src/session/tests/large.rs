@@ -69,7 +69,7 @@ fn a_body_is_cut_at_the_same_places_however_it_arrives() {
 #[test]
 fn a_large_body_of_another_frame_is_refused_unread() {
     let mut talk = connected();
-    talk.says(b"BEGIN\ntransaction:t\ncontent-length:40000000\n\n");
+    talk.says(b"MESSAGE\ncontent-length:40000000\n\n");
     let error = talk.gets();
     assert!(error.contains("only SEND"), "{error}");
 }
