@@ -80,3 +80,4 @@ pub use state::spans::{Span, SpanStage};
 pub use state::transaction::branch::BranchStatus;
 pub use util::surrogates::join_surrogates;
 pub use util::time_zone::TimeZone;
+pub use util::{modified_utf8, xml};

@@ -1,6 +1,7 @@
 //! Data structures and text and time helpers that know nothing about messaging.
 
 pub(crate) mod crowd;
+pub mod modified_utf8;
 pub(crate) mod names;
 pub(crate) mod rest;
 pub(crate) mod ring;
@@ -8,3 +9,4 @@ pub(crate) mod sequences;
 pub(crate) mod slab;
 pub(crate) mod surrogates;
 pub(crate) mod time_zone;
+pub mod xml;

@@ -3,6 +3,8 @@
 //! XStream writes control characters, including NUL, as character references and reads them back, although XML 1.0
 //! forbids that.
 
+use replicamq_core::modified_utf8;
+
 /// The code point of a character reference or of a predefined entity, given without `&` and `;`.
 pub(super) fn resolve(reference: &str) -> Option<u32> {
     let (digits, radix) = match reference {
@@ -35,26 +37,14 @@ pub(super) fn unescape(mut data: &str, out: &mut Vec<u8>) -> Option<()> {
             }
             other => (other.into(), characters.as_str()),
         };
-        match point.checked_sub(0x1_0000) {
-            Some(offset) => {
-                put_unit(0xd800 | offset >> 10, out);
-                put_unit(0xdc00 | offset & 0x3ff, out);
-            }
-            None => put_unit(point, out),
+        match char::from_u32(point) {
+            Some(character) => modified_utf8::encode(character.encode_utf8(&mut [0; 4]), out),
+            // XStream writes each half of a surrogate pair as a reference.
+            None => modified_utf8::encode_unit(u16::try_from(point).ok()?, out),
         }
     }
     out.extend_from_slice(data.as_bytes());
     Some(())
-}
-
-fn put_unit(unit: u32, out: &mut Vec<u8>) {
-    let [_, _, high, low] = unit.to_be_bytes();
-    let (middle, last) = ((high & 0x0f) << 2 | low >> 6, 0x80 | low & 0x3f);
-    match unit {
-        1..=0x7f => out.push(low),
-        0 | 0x80..=0x7ff => out.extend([0xc0 | middle, last]),
-        _ => out.extend([0xe0 | high >> 4, 0x80 | middle, last]),
-    }
 }
 
 /// Appends modified UTF-8 as character data. Invalid bytes and unpaired surrogates become U+FFFD.
@@ -63,7 +53,7 @@ pub(super) fn escape(bytes: &[u8], out: &mut String) {
     let text = if let Ok(text) = str::from_utf8(bytes) {
         text
     } else {
-        decoded = decode(bytes);
+        (decoded, _) = modified_utf8::decode(bytes);
         &decoded
     };
     for character in text.chars() {
@@ -80,25 +70,4 @@ pub(super) fn escape(bytes: &[u8], out: &mut String) {
             other => out.push(other),
         }
     }
-}
-
-fn decode(mut bytes: &[u8]) -> String {
-    let low = |byte: &u8| u16::from(byte & 0x3f);
-    let units = std::iter::from_fn(|| {
-        let unit;
-        (unit, bytes) = match bytes {
-            [] => return None,
-            [one @ 0..=0x7f, rest @ ..] => (u16::from(*one), rest),
-            [one @ 0xc0..=0xdf, two, rest @ ..] => (low(one) << 6 | low(two), rest),
-            [one @ 0xe0..=0xef, two, three, rest @ ..] => {
-                (low(one) << 12 | low(two) << 6 | low(three), rest)
-            }
-            [_, rest @ ..] => (0xfffd, rest),
-        };
-        Some(unit)
-    });
-    let characters = char::decode_utf16(units);
-    characters
-        .map(|it| it.unwrap_or(char::REPLACEMENT_CHARACTER))
-        .collect()
 }

@@ -2,9 +2,11 @@
 
 use std::fmt::Write;
 
+use replicamq_core::xml::Escaped;
+
 use super::soap::{END, Exchange, Version};
 use super::time::date_time;
-use super::xml::{Declaration, Element, Escaped};
+use super::xml::{Declaration, Element};
 
 pub(super) const BASE_FAULTS: &str = "http://docs.oasis-open.org/wsrf/bf-2";
 pub(super) const RESOURCES: &str = "http://docs.oasis-open.org/wsrf/r-2";
@@ -135,7 +137,7 @@ impl Fault {
 
     pub(super) fn envelope(&self, exchange: &Exchange, now_ms: u64) -> String {
         let version = exchange.version;
-        let (mut headers, reason) = (String::new(), Escaped(&self.reason));
+        let (mut headers, reason) = (String::new(), Escaped::content(&self.reason));
         let code = match (&self.code, version) {
             (Code::Sender, Version::V11) => "Client",
             (Code::Sender, Version::V12) => "Sender",

@@ -4,10 +4,11 @@ use std::fmt::Write;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use replicamq_core::xml::Escaped;
 
 use super::soap::{WSA, WSNT, address};
 use super::topic::{SIMPLE, Topic};
-use super::xml::{self, Element, Escaped};
+use super::xml::{self, Element};
 
 /// The namespace of the elements that carry a body that is not XML.
 pub(super) const OWN: &str = "urn:replicamq:ws-notification";
@@ -181,7 +182,12 @@ fn wrap(output: &mut String, stamp: &str, body: &[u8], root: Option<Element<'_>>
     if let Some(root) = root {
         output.push_str(root.source);
     } else if let Some(text) = str::from_utf8(body).ok().filter(|it| xml::is_text(it)) {
-        write!(output, r#"<Text xmlns="{OWN}">{}</Text>"#, Escaped(text)).expect("a string grows");
+        write!(
+            output,
+            r#"<Text xmlns="{OWN}">{}</Text>"#,
+            Escaped::content(text)
+        )
+        .expect("a string grows");
     } else {
         output.extend([r#"<Binary xmlns=""#, OWN, r#"">"#]);
         STANDARD.encode_string(body, output);

@@ -3,9 +3,10 @@
 use std::fmt::Write;
 
 use replicamq_config::{Charset, declared_xml_encoding};
+use replicamq_core::xml::Escaped;
 
 use super::fault::{Code, Fault, QualifiedName};
-use super::xml::{Element, Escaped, excerpt};
+use super::xml::{Element, excerpt};
 
 pub(super) const WSNT: &str = "http://docs.oasis-open.org/wsn/b-2";
 pub(super) const WSA: &str = "http://www.w3.org/2005/08/addressing";
@@ -163,7 +164,7 @@ impl Exchange {
         if self.has_addressing {
             write!(headers, "<wsa:Action>{action}</wsa:Action>").expect("a string grows");
         }
-        if let Some(id) = self.message_id.as_deref().map(Escaped) {
+        if let Some(id) = self.message_id.as_deref().map(Escaped::content) {
             write!(headers, "<wsa:RelatesTo>{id}</wsa:RelatesTo>").expect("a string grows");
         }
         self.version.begin(&headers)
@@ -172,7 +173,7 @@ impl Exchange {
 
 /// The content of an endpoint reference, where the prefix `wsa` is declared.
 pub(super) fn address(url: &str) -> String {
-    format!("<wsa:Address>{}</wsa:Address>", Escaped(url))
+    format!("<wsa:Address>{}</wsa:Address>", Escaped::content(url))
 }
 
 /// Decodes a document by its byte order mark, the `charset` of its media type, or its XML declaration, in that order.

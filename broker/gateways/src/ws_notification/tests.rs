@@ -116,7 +116,7 @@ fn any_text_survives_escaping() {
     for seed in 0..2_000 {
         let random = &mut StdRng::seed_from_u64(seed);
         let text: String = (0..6).map(|_| *PIECES.choose(random).unwrap()).collect();
-        let document = format!("<a>{}</a>", xml::Escaped(&text));
+        let document = format!("<a>{}</a>", replicamq_core::xml::Escaped::content(&text));
         let expected = text.trim_ascii().replace('\0', "\u{fffd}");
         assert_eq!(xml::parse(&document).unwrap().text(), Some(expected));
     }

@@ -1,11 +1,12 @@
 //! Topic expressions. As in Apache CXF, the text of a Simple expression is the name of a broker topic.
 
 use replicamq_core::Address;
+use replicamq_core::xml::Escaped;
 use serde::{Deserialize, Serialize};
 
 use super::fault::{Fault, Kind};
 use super::soap::WSNT;
-use super::xml::{self, Declaration, Element, Escaped, excerpt};
+use super::xml::{self, Declaration, Element, excerpt};
 
 pub(super) const SIMPLE: &str = "http://docs.oasis-open.org/wsn/t-1/TopicExpression/Simple";
 
@@ -56,7 +57,7 @@ impl Topic {
             (prefix, "") if !prefix.is_empty() => String::new(),
             (prefix, namespace) => Declaration(prefix, namespace).to_string(),
         };
-        let name = Escaped(&self.name);
+        let name = Escaped::content(&self.name);
         format!(
             r#"<{own}:Topic xmlns:{own}="{WSNT}"{declaration} Dialect="{SIMPLE}">{name}</{own}:Topic>"#
         )

@@ -7,6 +7,7 @@ use std::time::Duration;
 use replicamq::gateway::{Context, Reader, Reservation, Stored};
 use replicamq::{Connection, Message};
 use replicamq_core::Principal;
+use replicamq_core::xml::Escaped;
 use replicamq_panics::{Scope, contain};
 use replicamq_transport::clock;
 use tokio::sync::{oneshot, watch};
@@ -20,7 +21,6 @@ use super::push::{self, HOLD_MAX, Link, Tls};
 use super::record::{Consumer, Id, Owner, Resource, Subscription};
 use super::soap::{END, Version};
 use super::store;
-use super::xml::Escaped;
 
 const BACKOFF_MIN: Duration = Duration::from_millis(250);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
@@ -304,7 +304,7 @@ impl Source<'_> {
         headers: &str,
     ) -> Result<(), Failure> {
         let target = push::allowed(self.context, url).map_err(Failure::Temporary)?;
-        let (action, to) = (Operation::Notify.request_action(), Escaped(url));
+        let (action, to) = (Operation::Notify.request_action(), Escaped::content(url));
         let start = soap.begin(&format!(
             "<wsa:Action>{action}</wsa:Action><wsa:To>{to}</wsa:To>{headers}"
         ));

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 use std::fmt::{self, Write};
 
+use replicamq_core::xml::Escaped;
+
 use super::fault::{ACTION, BASE_FAULTS, RESOURCES};
 use super::notification::OWN;
 use super::operation::Operation;
 use super::soap::WSNT;
-use super::xml::Escaped;
 
 const TYPES: &str = include_str!("types.xml");
 
@@ -38,7 +39,10 @@ fn write_document(out: &mut String, location: &str) -> fmt::Result {
     }
     writeln!(out, r#"<wsdl:service name="NotificationBroker">"#)?;
     for (prefix, name) in BINDINGS {
-        let address = format!(r#"<{prefix}:address location="{}"/>"#, Escaped(location));
+        let address = format!(
+            r#"<{prefix}:address location="{}"/>"#,
+            Escaped::attribute(location, '"')
+        );
         writeln!(
             out,
             r#"  <wsdl:port name="{name}" binding="tns:{name}">{address}</wsdl:port>"#

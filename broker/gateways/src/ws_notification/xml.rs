@@ -13,6 +13,7 @@ use std::rc::Rc;
 use quick_xml::events::Event;
 use quick_xml::events::attributes::Attributes;
 use quick_xml::{Reader, XmlVersion};
+use replicamq_core::xml::Escaped;
 
 use check::{EndTags, Totals};
 pub(super) use check::{is_name, is_text};
@@ -251,31 +252,12 @@ pub(super) struct Declaration<'a>(pub(super) &'a str, pub(super) &'a str);
 impl fmt::Display for Declaration<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let colon = if self.0.is_empty() { "" } else { ":" };
-        write!(f, " xmlns{colon}{}=\"{}\"", self.0, Escaped(self.1))
-    }
-}
-
-/// Displays text for use in content or between double quotes. Characters that XML lacks become U+FFFD.
-pub(super) struct Escaped<'a>(pub(super) &'a str);
-
-impl fmt::Display for Escaped<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut written = 0;
-        for (at, character) in self.0.char_indices() {
-            let replacement = match character {
-                '&' => "&amp;",
-                '<' => "&lt;",
-                '>' => "&gt;",
-                '"' => "&quot;",
-                '\r' => "&#13;",
-                _ if check::is_character(character) => continue,
-                _ => "\u{fffd}",
-            };
-            f.write_str(&self.0[written..at])?;
-            f.write_str(replacement)?;
-            written = at + character.len_utf8();
-        }
-        f.write_str(&self.0[written..])
+        write!(
+            f,
+            " xmlns{colon}{}=\"{}\"",
+            self.0,
+            Escaped::attribute(self.1, '"')
+        )
     }
 }
 

@@ -4,10 +4,11 @@ use quick_xml::escape::resolve_xml_entity;
 use quick_xml::events::{BytesDecl, BytesRef, BytesStart, Event as Xml};
 use quick_xml::name::{Namespace, NamespaceResolver, QName, ResolveResult};
 use quick_xml::{Reader, XmlVersion};
+use replicamq_core::xml::is_xml_char;
 
 use super::error::StreamError;
 use super::framer::Frame;
-use super::xml::{is_xml_char, ns};
+use super::xml::ns;
 
 /// The elements and attributes of one stanza together.
 pub(super) const NODES_MAX: usize = 10_000;

@@ -2,6 +2,7 @@
 
 use replicamq::Value;
 use replicamq::gateway::LoginError;
+use replicamq_core::xml::is_xml_char;
 use replicamq_core::{Address, DestinationKind};
 
 use super::decoder::{Decoder, Element, Event};
@@ -12,7 +13,7 @@ use super::mapping::{self, Header, Source};
 use super::negotiation::{self, Negotiation, Step};
 use super::reply::{self, Occupancy};
 use super::request::{self, Request};
-use super::xml::{Xml, is_xml_char, ns};
+use super::xml::{Xml, ns};
 
 /// Small, so that fuzzers reach it.
 const STANZA_BYTES_MAX: usize = 1 << 10;

@@ -3,8 +3,7 @@
 use std::fmt;
 
 use replicamq_core::Address;
-
-use super::xml::is_xml_char;
+use replicamq_core::xml::is_xml_char;
 
 /// Each part of a JID (RFC 7622).
 const PART_BYTES_MAX: usize = 1023;

@@ -1,5 +1,7 @@
 //! The namespaces of XMPP, and the writing of XML.
 
+use replicamq_core::xml::Escaped;
+
 /// Namespace names.
 pub(super) mod ns {
     pub(in crate::xmpp) const STREAM: &str = "http://etherx.jabber.org/streams";
@@ -31,11 +33,6 @@ pub(super) mod ns {
         DISCO_ITEMS,
         MUC,
     ];
-}
-
-/// The production `Char` of XML 1.0.
-pub(super) fn is_xml_char(character: char) -> bool {
-    matches!(character, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..)
 }
 
 /// Attributes by name. One with an empty value is left out.
@@ -73,7 +70,7 @@ impl Xml {
 
     /// Characters that XML forbids become U+FFFD.
     pub(super) fn text(&mut self, text: &str) -> &mut Self {
-        text.chars().for_each(|character| self.push(character));
+        Escaped::content(text).append_to(&mut self.0);
         self
     }
 
@@ -81,28 +78,9 @@ impl Xml {
         self.markup("<").markup(name);
         for (name, value) in attributes.iter().filter(|(_, value)| !value.is_empty()) {
             self.markup(" ").markup(name).markup("='");
-            for character in value.chars() {
-                match character {
-                    '\'' => self.0.push_str("&apos;"),
-                    // A parser would turn these into spaces.
-                    '\t' => self.0.push_str("&#9;"),
-                    '\n' => self.0.push_str("&#10;"),
-                    _ => self.push(character),
-                }
-            }
+            Escaped::attribute(value, '\'').append_to(&mut self.0);
             self.markup("'");
         }
         self
-    }
-
-    fn push(&mut self, character: char) {
-        match character {
-            '<' => self.0.push_str("&lt;"),
-            '>' => self.0.push_str("&gt;"),
-            '&' => self.0.push_str("&amp;"),
-            '\r' => self.0.push_str("&#13;"),
-            _ if is_xml_char(character) => self.0.push(character),
-            _ => self.0.push(char::REPLACEMENT_CHARACTER),
-        }
     }
 }

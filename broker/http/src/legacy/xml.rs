@@ -7,6 +7,7 @@ use axum::response::{IntoResponse, Response};
 use quick_xml::Reader;
 use quick_xml::escape::unescape;
 use quick_xml::events::{BytesStart, Event};
+use replicamq_core::xml::Escaped;
 
 use super::headers::SANDBOX;
 
@@ -60,7 +61,7 @@ impl Document {
     /// Adds an element that contains only text.
     pub(super) fn element(&mut self, element: &'static str, text: &str) {
         self.open(element, &[]);
-        escape(&mut self.text, text, false);
+        Escaped::content(text).append_to(&mut self.text);
         self.close(element);
     }
 
@@ -89,7 +90,7 @@ impl Document {
     pub(super) fn body(&mut self, body: &str) {
         match rewrite(body) {
             Some(markup) => self.text.push_str(&markup),
-            None => escape(&mut self.text, body, false),
+            None => Escaped::content(body).append_to(&mut self.text),
         }
     }
 
@@ -109,26 +110,8 @@ impl Document {
 
 fn attribute(out: &mut String, name: &str, value: &str) {
     out.extend([" ", name, "=\""]);
-    escape(out, value, true);
+    Escaped::attribute(value, '"').append_to(out);
     out.push('"');
-}
-
-/// Characters that XML 1.0 forbids, even as references, become U+FFFD.
-fn escape(out: &mut String, text: &str, is_attribute: bool) {
-    for character in text.chars() {
-        match character {
-            '<' => out.push_str("&lt;"),
-            '>' => out.push_str("&gt;"),
-            '&' => out.push_str("&amp;"),
-            '\r' => out.push_str("&#13;"),
-            '"' if is_attribute => out.push_str("&quot;"),
-            '\t' if is_attribute => out.push_str("&#9;"),
-            '\n' if is_attribute => out.push_str("&#10;"),
-            '\t' | '\n' => out.push(character),
-            ..' ' | '\u{fffe}' | '\u{ffff}' => out.push(char::REPLACEMENT_CHARACTER),
-            _ => out.push(character),
-        }
-    }
 }
 
 /// Parses a sequence of elements and text, and serializes it again, so that the result does not depend on a browser's parser
@@ -157,10 +140,10 @@ fn rewrite(body: &str) -> Option<String> {
                 out.extend(["</", &name, ">"]);
                 prefixes.truncate(outside);
             }
-            Event::Text(text) => escape(&mut out, &text, false),
-            Event::CData(text) => escape(&mut out, &text, false),
+            Event::Text(text) => Escaped::content(&text).append_to(&mut out),
+            Event::CData(text) => Escaped::content(&text).append_to(&mut out),
             Event::GeneralRef(name) => {
-                escape(&mut out, &unescape(&format!("&{};", &*name)).ok()?, false);
+                Escaped::content(&unescape(&format!("&{};", &*name)).ok()?).append_to(&mut out);
             }
             Event::Comment(_) | Event::Decl(_) | Event::PI(_) => {}
             Event::Start(_) | Event::DocType(_) => return None,

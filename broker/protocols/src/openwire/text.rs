@@ -1,8 +1,8 @@
-//! Java's modified UTF-8: each UTF-16 unit by itself, and NUL as two bytes.
-//!
-//! Most texts are the same in UTF-8, and are taken and given as they are.
+//! OpenWire's texts, which are in Java's modified UTF-8.
 
 use bytes::{BufMut, BytesMut};
+use replicamq_core::modified_utf8;
+pub(crate) use replicamq_core::modified_utf8::encode;
 
 use super::write::put_back;
 
@@ -11,56 +11,13 @@ pub(super) fn decode(bytes: &[u8]) -> Option<String> {
     if let Ok(text) = str::from_utf8(bytes) {
         return Some(text.to_owned());
     }
-    let mut rest = bytes.iter().copied();
-    let mut is_text = true;
-    let units = std::iter::from_fn(|| {
-        let unit = unit(rest.next()?, &mut rest);
-        is_text &= unit.is_some();
-        unit
-    });
-    let characters = char::decode_utf16(units);
-    let text = characters.map(|each| each.unwrap_or(char::REPLACEMENT_CHARACTER));
-    let text = text.collect();
-    is_text.then_some(text)
-}
-
-/// The UTF-16 unit that begins with this byte.
-fn unit(first: u8, rest: &mut impl Iterator<Item = u8>) -> Option<u16> {
-    let mut more = |bits: u16| {
-        let next = rest.next().filter(|next| next & 0xc0 == 0x80)?;
-        Some(bits << 6 | u16::from(next & 0x3f))
-    };
-    match first {
-        0..=0x7f => Some(first.into()),
-        0xc0..=0xdf => more(u16::from(first & 0x1f)),
-        0xe0..=0xef => more(u16::from(first & 0x0f)).and_then(more),
-        _ => None,
-    }
+    let (text, is_valid) = modified_utf8::decode(bytes);
+    is_valid.then_some(text)
 }
 
 /// Whether each character is one byte, and the text the same in ASCII.
 pub(super) fn is_ascii(text: &str) -> bool {
     text.is_ascii() && memchr::memchr(0, text.as_bytes()).is_none()
-}
-
-/// Appends a text.
-pub(crate) fn encode(text: &str, out: &mut BytesMut) {
-    // Without an early exit, the compiler vectorizes the scan.
-    let is_same = |so_far: bool, byte: u8| so_far & (1..0xf0).contains(&byte);
-    if text.bytes().fold(true, is_same) {
-        out.put_slice(text.as_bytes());
-        return;
-    }
-    for unit in text.encode_utf16() {
-        let [high, low] = unit.to_be_bytes();
-        let last = 0x80 | low & 0x3f;
-        let middle = (high & 0x0f) << 2 | low >> 6;
-        match unit {
-            1..=0x7f => out.put_u8(low),
-            0 | 0x80..=0x7ff => out.put_slice(&[0xc0 | middle, last]),
-            0x800.. => out.put_slice(&[0xe0 | high >> 4, 0x80 | middle, last]),
-        }
-    }
 }
 
 /// Appends a text behind its length in two bytes; what has no room there is cut.

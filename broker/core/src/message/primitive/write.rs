@@ -2,6 +2,8 @@
 
 use bytes::Bytes;
 
+use crate::util::modified_utf8;
+
 use super::{LIST, MAP};
 
 /// Longer strings get a four-byte length, as in ActiveMQ.
@@ -103,17 +105,8 @@ fn length(count: usize) -> [u8; 4] {
     count.to_be_bytes()
 }
 
-/// Java's modified UTF-8.
 fn java_utf8(text: &str) -> Vec<u8> {
     let mut out = Vec::with_capacity(text.len());
-    for unit in text.encode_utf16() {
-        let [high, low] = unit.to_be_bytes();
-        let (middle, last) = ((high & 0x0f) << 2 | low >> 6, 0x80 | low & 0x3f);
-        match unit {
-            1..=0x7f => out.push(low),
-            0 | 0x80..=0x7ff => out.extend([0xc0 | middle, last]),
-            0x800.. => out.extend([0xe0 | high >> 4, 0x80 | middle, last]),
-        }
-    }
+    modified_utf8::encode(text, &mut out);
     out
 }

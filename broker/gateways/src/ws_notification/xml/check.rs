@@ -10,6 +10,7 @@ use std::ops::Range;
 use quick_xml::events::attributes::Attributes;
 use quick_xml::events::{BytesRef, Event};
 use quick_xml::{Reader, XmlVersion};
+use replicamq_core::xml::is_xml_char;
 
 use super::{XML, declared, excerpt, split};
 
@@ -286,17 +287,13 @@ pub(super) fn character(reference: &BytesRef<'_>) -> Option<char> {
         _ => reference
             .resolve_char_ref()
             .ok()?
-            .filter(|it| is_character(*it)),
+            .filter(|it| is_xml_char(*it)),
     }
-}
-
-pub(super) fn is_character(character: char) -> bool {
-    matches!(character, '\t' | '\n' | '\r' | ' '..='\u{fffd}' | '\u{10000}'..)
 }
 
 /// Whether XML can represent all characters of a text.
 pub(crate) fn is_text(text: &str) -> bool {
-    text.chars().all(is_character)
+    text.chars().all(is_xml_char)
 }
 
 /// Whether a text is a name without a colon.
