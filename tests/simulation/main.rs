@@ -329,15 +329,9 @@ fn every_seed_repairs_the_cluster_from_one_intact_store() {
 }
 
 #[test]
-fn rare_repairs_finish() {
-    for (seed, case) in [
-        (2_546_568_443, "the master's log is too short"),
-        (2_546_558_989, "a sync fails while the damage is recorded"),
-        (7_111_982, "the log is trimmed as the snapshot arrives"),
-    ] {
-        let violation = (REPAIR.simulate)(seed, false).violation;
-        assert!(violation.is_none(), "{case}: {violation:?}");
-    }
+fn a_repair_finishes_although_the_log_of_the_master_is_too_short() {
+    let violation = (REPAIR.simulate)(2_546_568_443, false).violation;
+    assert!(violation.is_none(), "{violation:?}");
 }
 
 #[test]

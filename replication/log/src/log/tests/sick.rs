@@ -3,7 +3,7 @@
 use std::io;
 
 use super::*;
-use crate::{Aside, DiskFile, Work};
+use crate::{Aside, DiskFile, Fill, Notes, Work};
 
 #[derive(Debug, Default)]
 pub(super) struct SickDisk {
@@ -13,6 +13,8 @@ pub(super) struct SickDisk {
     pub(super) is_full: bool,
     /// Lists names from the last to the first one: no order is promised.
     pub(super) is_reversed: bool,
+    /// The next sync of a directory fails.
+    pub(super) fails_one_sync: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -51,6 +53,9 @@ impl Disk for SickDisk {
     }
 
     fn sync_directory(&self, directory: &Path) -> io::Result<()> {
+        if self.fails_one_sync.swap(false, Ordering::Relaxed) {
+            return Err(rustix::io::Errno::IO.into());
+        }
         RealDisk.sync_directory(directory)
     }
 
@@ -133,4 +138,17 @@ fn spares_that_crashes_left_are_told_apart() {
         fill(&mut log, 1, 4, 100);
         assert_eq!(sequences(&log), (1..=100).collect::<Vec<_>>());
     }
+}
+
+#[test]
+fn one_failed_sync_while_store_damage_is_recorded_keeps_the_vote() {
+    let directory = tempfile::tempdir().unwrap();
+    Notes::create(&RealDisk, directory.path(), Fill::Filled).unwrap();
+    let open = |disk: Arc<dyn Disk>| Notes::open(disk, directory.path()).unwrap().unwrap();
+    let disk = SickDisk {
+        fails_one_sync: true.into(),
+        ..SickDisk::default()
+    };
+    open(Arc::new(disk)).record_store_damage();
+    assert!(open(Arc::new(RealDisk)).is_log_only());
 }
