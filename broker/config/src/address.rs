@@ -54,7 +54,7 @@ impl Address {
     }
 
     /// Whether two listeners would take each other's port.
-    pub fn collides(&self, other: &Self) -> bool {
+    pub(crate) fn collides(&self, other: &Self) -> bool {
         let everywhere = self.is_unspecified() || other.is_unspecified();
         self.port == other.port && self.port != 0 && (everywhere || self.host == other.host)
     }
@@ -171,7 +171,7 @@ pub enum Connector {
 }
 
 impl Connector {
-    pub fn address(&self) -> Option<&Address> {
+    pub(crate) fn address(&self) -> Option<&Address> {
         match self {
             Self::Off => None,
             Self::At(address) | Self::Tls(address) => Some(address),

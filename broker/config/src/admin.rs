@@ -37,7 +37,7 @@ impl Roles {
         self.admin.iter().chain(&self.operator).chain(&self.monitor)
     }
 
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         *self == Self::default()
     }
 }

@@ -70,9 +70,11 @@ use replicamq_core::{Compatibility, Permissions, Policies};
 pub use activemq::{Conversion, XmlOptions, configuration_path, convert};
 pub use address::{Address, AdminUrl, HostName, NodeName, ZkAddress, ZkPath};
 pub use admin::{AdminAccess, Roles};
-pub use authentication::{AnonymousFallback, Authentication, CertificateLogin, ConsoleUsers, Ldap};
+pub(crate) use authentication::ConsoleUsers;
+pub use authentication::{AnonymousFallback, Authentication, CertificateLogin, Ldap};
 pub use clients::ANY_ORIGIN;
-pub use connector::{ProtocolOptions, names::NameSet, overrides::Overrides};
+pub(crate) use connector::ProtocolOptions;
+pub use connector::{names::NameSet, overrides::Overrides};
 pub use core_limits::{CoreInputs, core_limits};
 pub use definitions::{
     DEFINITION_KINDS, DEFINITIONS_BYTES_MAX, DefinedUser, DefinitionKind, Definitions, Difference,
@@ -81,7 +83,7 @@ pub use definitions::{
 pub use dn::Dn;
 pub use embedded::Embedded;
 pub use endpoint::{Endpoint, Transport};
-pub use gateways::PushTarget;
+pub(crate) use gateways::PushTarget;
 pub use issuer::{ConsoleClient, Issuer, KeyLocation};
 pub use jasypt::Jasypt;
 pub use jetty_password::JettyPassword;
@@ -103,7 +105,8 @@ pub use reported::{MemberRole, ReportedStore, ZooKeeperState};
 pub use resolve::REPLICAS_MAX;
 pub use settings::{Reloaded, Settings};
 pub use site::{SITE_PORT, Site, SiteAddress, SiteName, SiteRole};
-pub use sql::{Database, DatabaseTls, DatabaseTlsMode, Dialect, Sql, SqlUrl, TablePrefix};
+pub(crate) use sql::SqlUrl;
+pub use sql::{Database, DatabaseTls, DatabaseTlsMode, Dialect, Sql, TablePrefix};
 pub use store::StoreKind;
 pub use text::{
     BOM, Charset, Property, TextError, comments, declared_xml_encoding, decode_latin1,

@@ -13,7 +13,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 pub use self::prefix::TablePrefix;
-pub use self::url::SqlUrl;
+pub(crate) use self::url::SqlUrl;
 use crate::{Address, Secret};
 
 /// How a broker uses its database.

@@ -10,10 +10,10 @@ use crate::text::{BOM, text_lines, trim_text};
 pub const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// The remedy for a malformed line.
-pub const REGENERATE: &str = "generate the line with `replicamq hash-password NAME`";
+pub(crate) const REGENERATE: &str = "generate the line with `replicamq hash-password NAME`";
 
 /// A problem and its remedy.
-pub type LineError = (String, &'static str);
+pub(crate) type LineError = (String, &'static str);
 
 /// One line of the users file.
 #[derive(Clone, PartialEq, Eq)]

@@ -94,7 +94,7 @@ fn scale(number: &str, unit: u64) -> Option<u64> {
 pub struct Interval(pub Duration);
 
 impl Interval {
-    pub const fn from_ms(ms: u64) -> Self {
+    pub(crate) const fn from_ms(ms: u64) -> Self {
         Self(Duration::from_millis(ms))
     }
 
@@ -152,7 +152,7 @@ reads_like_a_flag!(Interval, "a duration such as \"500ms\" or \"2s\"" or number)
 pub struct Factor(u32);
 
 impl Factor {
-    pub const TWICE: Self = Self(200);
+    pub(crate) const TWICE: Self = Self(200);
 }
 
 impl TryFrom<f64> for Factor {
@@ -242,7 +242,7 @@ pub enum Share {
 
 impl Share {
     /// Asks for the whole, in bytes, only where a part of it is wanted.
-    pub fn of<E>(self, whole_bytes: impl FnOnce() -> Result<u64, E>) -> Result<u64, E> {
+    pub(crate) fn of<E>(self, whole_bytes: impl FnOnce() -> Result<u64, E>) -> Result<u64, E> {
         match self {
             Self::Percent(percent) => Ok(whole_bytes()? / 100 * u64::from(percent)),
             Self::Bytes(bytes) => Ok(bytes.0),

@@ -81,7 +81,7 @@ mod upgrade;
 mod tests;
 
 pub use admin::request::export::unreplicated;
-pub use admin::status::{DestinationDetails, DestinationStatus, DurableStatus, WaitingStatus};
+pub use admin::status::{DestinationDetails, DestinationStatus, DurableStatus};
 pub use boot::{Boot, BootError};
 pub use outbound::dead_letter::{DEAD_LETTER_COPY, DEAD_LETTER_HEADERS};
 

@@ -12,7 +12,7 @@ pub enum Compatibility {
 
 impl Compatibility {
     /// Whether ActiveMQ's behaviour is selected.
-    pub fn is_activemq(self) -> bool {
+    pub(crate) fn is_activemq(self) -> bool {
         self == Self::ActiveMq
     }
 

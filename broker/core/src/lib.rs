@@ -32,7 +32,7 @@ pub use api::command::{
     Disposition, IdKind, Peer, Seen, Send, Subscribe, Xa, XaStep,
 };
 pub use api::connector::ConnectorRules;
-pub use api::cron::{Cron, CronError};
+pub use api::cron::Cron;
 pub use api::effect::{Delivery, Effect, LoadRequest, Note};
 pub use api::handover::{DrainStep, Unfinished};
 pub use api::ids::{ConnectionId, DeliveryId, Receipt, SubscriptionId, TransactionId};
@@ -42,7 +42,7 @@ pub use api::schedule::{Repeat, Schedule};
 pub use api::{admin, command::DurableRequest, effect::DurableTerms, history, jms, mqtt, network};
 pub use broker::{
     Boot, BootError, Broker, DEAD_LETTER_COPY, DEAD_LETTER_HEADERS, DestinationDetails,
-    DestinationStatus, DurableStatus, WaitingStatus, unreplicated,
+    DestinationStatus, DurableStatus, unreplicated,
 };
 pub use compatibility::{Compatibility, Difference};
 pub use keyspace::body::CHUNK_BYTES;
@@ -59,7 +59,7 @@ pub use message::text::{Conversion, Transcoder};
 pub use message::view::{BodyKind, Content, MessageView, StoredFormat};
 pub use message::xid::{InvalidXid, Xid};
 pub use message::{header, provenance};
-pub use pattern::{Pattern, RestInside};
+pub use pattern::Pattern;
 pub use policy::advisories::AdvisorySet;
 pub use policy::eviction::EvictionStrategy;
 pub use policy::forward::{DeliveryMode, Forward};
@@ -68,11 +68,8 @@ pub use policy::pending_max::SlowSubscriber;
 pub use policy::permission::{Permission, Permissions, Scope};
 pub use policy::slow_consumer::SlowConsumer;
 pub use policy::{Policies, Policy, Rule, Settings, explain, quota};
-pub use selector::limits::{SELECTOR_BYTES_MAX, SELECTOR_DEPTH_MAX, SELECTOR_RUN_CHARACTERS_MAX};
-pub use selector::{
-    Identifier, JmsHeader, Redelivery, Selector, SelectorError, SelectorFault, StringNumbers,
-    Value, dead_letter_keys, message_value,
-};
+pub use selector::limits::SELECTOR_BYTES_MAX;
+pub use selector::{Identifier, Redelivery, Selector, StringNumbers, Value, dead_letter_keys};
 pub use state::body::{fingerprint as body_fingerprint, id as body_id};
 pub use state::connection::flow::DiskShortage;
 pub use state::discard::{DiscardReason, Discarded, RemovalReason};

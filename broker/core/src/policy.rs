@@ -403,7 +403,7 @@ impl Policies {
             .any(|after_ms| after_ms > 0)
     }
 
-    pub fn has_history(&self) -> bool {
+    pub(crate) fn has_history(&self) -> bool {
         let set = self
             .rules
             .iter()

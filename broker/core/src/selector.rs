@@ -65,10 +65,13 @@ use expression::Expression;
 use parser::Parser;
 
 pub(crate) use crossing::{Crossing, LocalSelector, Replay};
-pub use error::{SelectorError, SelectorFault};
-pub use identifier::{Identifier, JmsHeader};
+pub(crate) use error::SelectorError;
+#[cfg(any(test, fuzzing))]
+pub(crate) use error::SelectorFault;
+pub use identifier::Identifier;
+pub(crate) use message::message_value;
 pub(crate) use message::property;
-pub use message::{Redelivery, dead_letter_keys, message_value};
+pub use message::{Redelivery, dead_letter_keys};
 pub use value::Value;
 
 /// ActiveMQ and Artemis choose the reading of texts in front of the selector.
@@ -137,7 +140,7 @@ impl Selector {
     }
 
     /// Whether the condition is true of whatever `lookup` knows. Unknown is not true.
-    pub fn matches<'v>(&'v self, lookup: &impl Fn(&'v Identifier) -> Value<'v>) -> bool {
+    pub(crate) fn matches<'v>(&'v self, lookup: &impl Fn(&'v Identifier) -> Value<'v>) -> bool {
         self.evaluate(lookup) == Some(true)
     }
 
@@ -211,7 +214,7 @@ impl Selector {
     }
 
     /// The selector as it was written, prefixes included.
-    pub fn as_str(&self) -> &str {
+    pub(crate) fn as_str(&self) -> &str {
         &self.text
     }
 }

@@ -21,7 +21,7 @@ pub enum Protocol {
 
 impl Protocol {
     /// Its name, as people write it.
-    pub fn as_str(self) -> &'static str {
+    pub(crate) fn as_str(self) -> &'static str {
         match self {
             Self::Stomp => "STOMP",
             Self::Amqp => "AMQP",

@@ -36,7 +36,7 @@ pub use format::{Terms, VERSION};
 pub use frame::*;
 pub use part::{BaseCommand, Call, DestinationType, MessageType, Name, Throwable};
 pub use refusal::Refusal;
-pub use session::{BridgeState, Dial, Fault as SessionFault, Session};
+pub use session::{BridgeState, Dial, Session};
 pub use shortened::Missing;
 pub use store::Unfit;
 pub(crate) use store::schedule as take_schedule;

@@ -45,12 +45,14 @@ pub struct Body(pub(crate) Result<Vec<u8>, Unreadable>);
 
 impl Body {
     /// May take a tenth of a second.
-    pub fn of(message: &Message) -> Self {
+    #[cfg(test)]
+    pub(crate) fn of(message: &Message) -> Self {
         Self::converted(message, None)
     }
 
     /// The same, with the conversion that a subscription asks for.
-    pub fn converted(message: &Message, conversion: Option<Conversion>) -> Self {
+    #[cfg(test)]
+    pub(crate) fn converted(message: &Message, conversion: Option<Conversion>) -> Self {
         Self::within(message, conversion, InflateLimit::DEFAULT)
     }
 

@@ -46,7 +46,7 @@ use opening::Opening;
 pub use crate::openwire::{BridgeState, Dial};
 pub use crate::plain::{Body, InflateLimit};
 pub use crate::transform::Conversion;
-pub use config::{AmqpSettings, MqttSettings, OpenWireSettings, SessionConfig};
+pub use config::{OpenWireSettings, SessionConfig};
 pub use framing::Framing;
 pub use heartbeat::{HeartBeat, earliest};
 pub use large::Gap;

@@ -17,7 +17,7 @@ const MQTT_REFUSED: &[u8] = &[0x20, 0x02, 0x00, 0x01];
 /// Tells a client why its connection closes. Clients of protocols without words for it show, or log,
 /// the first bytes that they do not understand: text. For those of OpenWire there is
 /// [`Refusal`](crate::openwire::Refusal).
-pub fn turn_away(speaks: Protocol, title: &str, text: &str, write: &mut BytesMut) {
+pub(crate) fn turn_away(speaks: Protocol, title: &str, text: &str, write: &mut BytesMut) {
     match speaks {
         Protocol::Http => write_http("400 Bad Request", "", text, write),
         Protocol::Mqtt => write.put_slice(MQTT_REFUSED),

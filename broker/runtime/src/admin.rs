@@ -45,12 +45,14 @@ pub use self::caller::{Caller, Role};
 pub(crate) use self::convert::role_name;
 pub use self::handle::{AdminError, AdminHandle};
 pub(crate) use self::library::Admin;
-pub use self::monitor::{DiskSpace, HistogramSnapshot, NodeMetrics, increase};
+pub(crate) use self::monitor::DiskSpace;
+pub use self::monitor::{HistogramSnapshot, NodeMetrics, increase};
 pub(crate) use self::monitor::{Monitor, Outlook, Readiness};
 pub(crate) use self::node_loop::NodeLoop;
 pub(crate) use self::reload::Reloads;
+pub(crate) use self::server::HttpRoutes;
+pub use self::server::PeerInfo;
 pub(crate) use self::server::listen;
-pub use self::server::{HttpRoutes, PeerInfo};
 pub use self::source::{Host, Source, parse_authorization};
 
 /// Questions that wait for the node loop.

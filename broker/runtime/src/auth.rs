@@ -50,7 +50,7 @@ pub(crate) use files::{UsersSummary, definitions_of};
 use ldap::Directory;
 pub use resume::Login;
 pub(crate) use sources::{Sources, check};
-pub use throttle::LoginFailures;
+pub(crate) use throttle::LoginFailures;
 use throttle::{Attempt, Throttle};
 pub use token::{AuthorizationCode, TokenLogin};
 pub(crate) use token::{issuer_summary, without_token};

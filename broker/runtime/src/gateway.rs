@@ -21,10 +21,10 @@ pub use identity::Identity;
 pub use listener::Listener;
 
 /// Serves a TCP port until the future is dropped.
-pub type ServeTcp = fn(Listener, Context) -> BoxFuture<'static, ()>;
+pub(crate) type ServeTcp = fn(Listener, Context) -> BoxFuture<'static, ()>;
 
 /// Serves a UDP port until the future is dropped.
-pub type ServeUdp = fn(UdpSocket, Context) -> BoxFuture<'static, ()>;
+pub(crate) type ServeUdp = fn(UdpSocket, Context) -> BoxFuture<'static, ()>;
 
 /// The gateways that a program includes. `replicamq_gateways::all()` returns those of its Cargo features.
 #[derive(Debug, Clone, Copy, Default)]

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use replicamq_config::{Config, Embedded};
 use replicamq_proto::admin::v1::{NodeReload, ReloadRequest, ReloadResponse};
 
+pub(crate) use crate::admin::HttpRoutes;
 pub use crate::admin::definitions::definitions_from_files;
 pub use crate::admin::{
-    AdminError, AdminHandle, Caller, Host, HttpRoutes, PeerInfo, Role, Source, parse_authorization,
+    AdminError, AdminHandle, Caller, Host, PeerInfo, Role, Source, parse_authorization,
 };
-pub use crate::admin::{DiskSpace, HistogramSnapshot, NodeMetrics, budget, increase};
-pub use crate::auth::{AuthorizationCode, LoginError, LoginFailures, TokenLogin};
+pub use crate::admin::{HistogramSnapshot, NodeMetrics, budget, increase};
+pub use crate::auth::{AuthorizationCode, LoginError, TokenLogin};
 #[cfg(fuzzing)]
 pub use crate::auth::{fuzz_ldap_replies, fuzz_tokens};
 #[cfg(feature = "rocksdb")]

@@ -18,6 +18,8 @@ pub use api::{
     role_name,
 };
 pub use record::{RECORD_KEY, Stored, decode_record, inspect};
-pub use replicamq_proto::site::v1::{Message, Profile, Promotion, Record, Role};
+pub(crate) use replicamq_proto::site::v1::Promotion;
+pub use replicamq_proto::site::v1::{Message, Profile, Record, Role};
 pub use site::Site;
-pub use stream::{DamagedRecord, Limits};
+pub(crate) use stream::DamagedRecord;
+pub use stream::Limits;

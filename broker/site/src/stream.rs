@@ -24,9 +24,10 @@ use replicamq_proto::store::v1::Op;
 use replicamq_quorum::{Entry, EpochHistory, Position, Sequence};
 use thiserror::Error;
 
-pub use self::copy::{StoredCopy, stored_copy};
+pub(crate) use self::copy::{StoredCopy, stored_copy};
 use self::follower::Follower;
-pub use self::keys::{COPY_KEY, LINEAGE_KEY};
+pub use self::keys::COPY_KEY;
+pub(crate) use self::keys::LINEAGE_KEY;
 use self::source::Source;
 
 /// Unacknowledged data messages, however small.
@@ -78,7 +79,7 @@ pub struct Turn {
 
 /// This site's own log.
 #[derive(Debug, Clone, Copy)]
-pub struct LogState<'a> {
+pub(crate) struct LogState<'a> {
     pub last: Position,
     pub committed: Sequence,
     pub history: &'a EpochHistory,
@@ -182,7 +183,7 @@ impl Context<'_> {
 
 impl Stream {
     /// An idle stream. `records` are the site's stored records; those of other modules are ignored.
-    pub fn new(limits: Limits, records: &[(Bytes, Bytes)]) -> Result<Self, DamagedRecord> {
+    pub(crate) fn new(limits: Limits, records: &[(Bytes, Bytes)]) -> Result<Self, DamagedRecord> {
         let value = |wanted: &[u8]| {
             let found = records.iter().find(|(key, _)| key == wanted);
             found.map_or(&[][..], |(_, value)| value)
@@ -208,7 +209,7 @@ impl Stream {
     /// Becomes the source, under a random run id. A standby site must be [promotable](Self::is_promotable).
     ///
     /// Also returns the position from which a site with the same data can follow.
-    pub fn lead(&mut self, nonce: u64, log: LogState<'_>) -> (Vec<Op>, SourcePosition) {
+    pub(crate) fn lead(&mut self, nonce: u64, log: LogState<'_>) -> (Vec<Op>, SourcePosition) {
         let mut ops = self.follower.reset(CopyRecord::default());
         lineage::extend(&mut self.lineage, nonce, log, self.limits.lineage_runs);
         ops.push(keys::put_record(LINEAGE_KEY, &self.lineage));
@@ -221,12 +222,12 @@ impl Stream {
     }
 
     /// Follows from the stored position. An interrupted install resumes without a link.
-    pub fn follow(&mut self) {
+    pub(crate) fn follow(&mut self) {
         self.change_side(Side::Follower);
     }
 
     /// Follows a site whose data at `position` equals this site's.
-    pub fn follow_from(&mut self, position: SourcePosition, unix_ms: u64) -> Vec<Op> {
+    pub(crate) fn follow_from(&mut self, position: SourcePosition, unix_ms: u64) -> Vec<Op> {
         let record = CopyRecord {
             position: Some(position),
             as_of_unix_ms: unix_ms,
@@ -236,14 +237,14 @@ impl Stream {
     }
 
     /// Deletes all broker data, and follows from a new snapshot.
-    pub fn discard(&mut self) -> Vec<Op> {
+    pub(crate) fn discard(&mut self) -> Vec<Op> {
         let mut ops = self.restart(CopyRecord::default());
         ops.extend(keys::delete_live());
         ops.push(format_op());
         ops
     }
 
-    pub fn stop(&mut self) {
+    pub(crate) fn stop(&mut self) {
         self.change_side(Side::Idle);
     }
 
@@ -261,7 +262,7 @@ impl Stream {
     }
 
     /// Whether a link is up to a site with the matching role. The sites need not connect at the same moment.
-    pub fn set_connected(&mut self, is_connected: bool) {
+    pub(crate) fn set_connected(&mut self, is_connected: bool) {
         if self.is_connected && !is_connected {
             self.follower.disconnect();
             if let Side::Source(source) = &mut self.side {
@@ -272,24 +273,24 @@ impl Stream {
     }
 
     /// Reports every entry that this master appends, in order.
-    pub fn appended(&mut self, entries: &[Entry]) {
+    pub(crate) fn appended(&mut self, entries: &[Entry]) {
         if let Side::Source(source) = &mut self.side {
             source.appended(entries);
         }
     }
 
-    pub fn committed(&mut self, sequence: Sequence) {
+    pub(crate) fn committed(&mut self, sequence: Sequence) {
         if let Side::Source(source) = &mut self.side {
             source.committed(sequence.0);
         }
     }
 
     /// The oldest uncommitted [`Effect::Propose`] is committed.
-    pub fn proposal_committed(&mut self) {
+    pub(crate) fn proposal_committed(&mut self) {
         self.follower.proposal_committed();
     }
 
-    pub fn received(&mut self, message: StreamMessage) {
+    pub(crate) fn received(&mut self, message: StreamMessage) {
         let (true, Some(kind)) = (self.is_connected, message.kind) else {
             return;
         };
@@ -301,7 +302,7 @@ impl Stream {
     }
 
     /// Every commit that the read may have seen must have been reported before.
-    pub fn loaded(&mut self, token: u64, pairs: Vec<(Bytes, Bytes)>, more: bool) {
+    pub(crate) fn loaded(&mut self, token: u64, pairs: Vec<(Bytes, Bytes)>, more: bool) {
         match &mut self.side {
             Side::Source(source) => source.loaded(token, pairs, more),
             Side::Follower | Side::Idle => self.follower.loaded(token, pairs, more),
@@ -309,14 +310,14 @@ impl Stream {
     }
 
     /// `entries` is empty if the log does not reach back to `after`.
-    pub fn log_read(&mut self, after: Sequence, entries: Vec<Entry>) {
+    pub(crate) fn log_read(&mut self, after: Sequence, entries: Vec<Entry>) {
         if let Side::Source(source) = &mut self.side {
             source.log_read(after.0, entries);
         }
     }
 
     /// Call this after inputs and on every tick.
-    pub fn poll(&mut self, turn: Turn, effects: &mut Vec<Effect>) {
+    pub(crate) fn poll(&mut self, turn: Turn, effects: &mut Vec<Effect>) {
         let mut context = Context {
             turn,
             limits: &self.limits,
@@ -331,7 +332,7 @@ impl Stream {
     }
 
     /// The source's last committed entry.
-    pub fn head(&self) -> Option<SourcePosition> {
+    pub(crate) fn head(&self) -> Option<SourcePosition> {
         match &self.side {
             Side::Source(source) => Some(source.head()),
             Side::Follower | Side::Idle => None,
@@ -339,40 +340,40 @@ impl Stream {
     }
 
     /// Whether this site is the source, and its log continues the state at `position`.
-    pub fn contains(&self, position: SourcePosition) -> bool {
+    pub(crate) fn contains(&self, position: SourcePosition) -> bool {
         let head = self.head();
         head.is_some_and(|head| lineage::contains(&self.lineage, head, position))
     }
 
     /// Whether this site has committed a consistent copy that includes `head`.
-    pub fn has_applied(&self, head: SourcePosition) -> bool {
+    pub(crate) fn has_applied(&self, head: SourcePosition) -> bool {
         let position = self.follower.committed().position;
         !self.is_salvaged()
             && position.is_some_and(|own| own.run == head.run && own.sequence >= head.sequence)
     }
 
     /// Whether the copy may lack keys: the store was salvaged, and no snapshot has replaced it. Cleared by [`Self::lead`].
-    pub fn is_salvaged(&self) -> bool {
+    pub(crate) fn is_salvaged(&self) -> bool {
         self.follower.is_salvaged()
     }
 
     /// Whether a snapshot has ever been completed.
-    pub fn has_copy(&self) -> bool {
+    pub(crate) fn has_copy(&self) -> bool {
         self.follower.committed().position.is_some()
     }
 
     /// Whether the broker's keys hold one state: no first snapshot or install is in progress.
-    pub fn is_consistent(&self) -> bool {
+    pub(crate) fn is_consistent(&self) -> bool {
         !matches!(self.side, Side::Follower)
             || (self.has_copy() && self.follower.committed().install_cursor.is_none())
     }
 
     /// Whether a broker could start from the store now. After a disconnect, a site with a copy gets there by itself.
-    pub fn is_promotable(&self) -> bool {
+    pub(crate) fn is_promotable(&self) -> bool {
         self.has_copy() && self.follower.is_settled()
     }
 
-    pub fn status(&self, monotonic_ms: u64, unix_ms: u64) -> Status {
+    pub(crate) fn status(&self, monotonic_ms: u64, unix_ms: u64) -> Status {
         match &self.side {
             Side::Source(source) => source.status(monotonic_ms, unix_ms),
             Side::Follower => self.follower.status(monotonic_ms, unix_ms, &self.limits),

@@ -45,7 +45,7 @@ impl From<Defect> for Event {
 
 impl Fault {
     /// A failure after which nothing can be trusted, such as a failed write.
-    pub fn new(error: impl Error + Send + Sync + 'static) -> Self {
+    pub(crate) fn new(error: impl Error + Send + Sync + 'static) -> Self {
         Self {
             error: Box::new(error),
             kind: Kind::Other,
@@ -53,7 +53,7 @@ impl Fault {
     }
 
     /// Stored data is corrupt.
-    pub fn corruption(error: impl Error + Send + Sync + 'static) -> Self {
+    pub(crate) fn corruption(error: impl Error + Send + Sync + 'static) -> Self {
         Self {
             kind: Kind::Corruption,
             ..Self::new(error)
@@ -61,7 +61,10 @@ impl Fault {
     }
 
     /// A read failed, and may succeed after a restart.
-    pub fn unreadable(error: impl Error + Send + Sync + 'static, as_corruption: Self) -> Self {
+    pub(crate) fn unreadable(
+        error: impl Error + Send + Sync + 'static,
+        as_corruption: Self,
+    ) -> Self {
         Self {
             kind: Kind::Unreadable(Box::new(as_corruption)),
             ..Self::new(error)

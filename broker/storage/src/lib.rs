@@ -34,7 +34,7 @@ pub use replicated::Replicated;
 pub use volume::is_volume_full;
 
 /// How often the holder of a lock renews its lease within the lease's duration.
-pub const RENEWALS_PER_LEASE: u32 = 6;
+pub(crate) const RENEWALS_PER_LEASE: u32 = 6;
 
 /// Saturates at `u64::MAX`.
 pub fn milliseconds(duration: Duration) -> u64 {

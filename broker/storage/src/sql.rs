@@ -37,7 +37,8 @@ use replicamq_quorum::{Entry, Epoch, Event as LogEvent, Sequence};
 use tokio::sync::mpsc;
 
 pub use self::contender::{Contender, Opened, journal_of, release_journal};
-pub use self::error::{ErrorKind, SqlError};
+pub use self::error::ErrorKind;
+pub(crate) use self::error::SqlError;
 use self::journal::JournalWriter;
 pub use self::registry::Registry;
 #[cfg(any(test, fuzzing))]

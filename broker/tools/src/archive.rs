@@ -15,5 +15,5 @@ mod summary;
 pub use export::{ExportArgs, export, export_from};
 pub(crate) use exporter::Exporter;
 pub use import::{ImportArgs, import};
-pub use importer::Importer;
+pub(crate) use importer::Importer;
 pub use site::{SiteExport, SiteExportArgs};

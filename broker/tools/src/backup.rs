@@ -13,7 +13,7 @@ use replicamq_proto::admin::v1::{BackupHeader, BackupRequest, BackupResponse};
 use tokio::time::timeout;
 use tonic::Streaming;
 
-pub use self::manifest::{MANIFEST_BYTES_MAX, Manifest, ManifestError, StoreFile};
+pub use self::manifest::{MANIFEST_BYTES_MAX, Manifest, StoreFile};
 use crate::status::{self, Access};
 
 /// The longest silence of a broker, which has to flush its store before the first response.

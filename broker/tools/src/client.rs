@@ -21,7 +21,8 @@ mod uri;
 
 pub(crate) use connection::connect;
 pub use connection::{Connection, Opening};
-pub use options::{ClientOptions, destination};
+pub(crate) use options::ClientOptions;
+pub use options::destination;
 pub use receive::{BrowseArgs, ReceiveArgs, browse, receive};
 pub use send::{SendArgs, send};
 pub use session::{Event, Session, Subscription};

@@ -39,7 +39,7 @@ pub fn raw(bytes: &[u8]) -> io::Result<()> {
 }
 
 /// Writes a message body and a newline to stdout. A pipe or file gets the exact bytes; a terminal gets them escaped.
-pub fn raw_line(bytes: &[u8]) -> io::Result<()> {
+pub(crate) fn raw_line(bytes: &[u8]) -> io::Result<()> {
     static IS_TERMINAL: LazyLock<bool> = LazyLock::new(stdout_is_watched);
     let mut out = io::stdout().lock();
     if *IS_TERMINAL {
@@ -65,7 +65,7 @@ pub fn remark(text: &str) {
 }
 
 /// Whether somebody is likely to watch stdout.
-pub fn stdout_is_watched() -> bool {
+pub(crate) fn stdout_is_watched() -> bool {
     io::stdout().is_terminal()
 }
 
@@ -85,7 +85,7 @@ pub fn is_closed(error: &anyhow::Error) -> bool {
 }
 
 /// Whether a command could not print what it had.
-pub fn is_output(error: &anyhow::Error) -> bool {
+pub(crate) fn is_output(error: &anyhow::Error) -> bool {
     output(error).is_some()
 }
 

@@ -27,19 +27,16 @@ mod version;
 
 pub use convert::Malformed;
 pub use incoming::accept;
-pub use links::{LinkConfig, LinkError, LinkEvent, LinkEvents, Links};
+pub use links::{LinkConfig, LinkEvent, LinkEvents, Links};
 pub use membership::{
     AccessDigest, Change, ClusterView, DiskUsage, KeeperAccess, KeeperCertificates, KeeperSecurity,
-    LossPlan, MemberInfo, Membership, MembershipConfig, MembershipEvent, OperateError, Operator,
-    Past, Place, RefusedMembership, Registry, Standing,
+    MemberInfo, Membership, MembershipConfig, MembershipEvent, OperateError, Operator, Past, Place,
+    RefusedMembership, Registry, Standing,
 };
 pub use peering::{PeerConnection, Peering, Responder};
 pub use processes::Named;
 pub use screening::Screening;
-pub use site::{SiteLink, SiteLinkConfig, SiteLinkEvent, SitePeer};
-pub use snapshot::{
-    Checkpoint, CheckpointSource, SnapshotError, SnapshotFile, SnapshotManifest, Snapshots,
-};
+pub use site::{SiteLink, SiteLinkConfig, SiteLinkEvent};
+pub use snapshot::{Checkpoint, CheckpointSource, SnapshotError, SnapshotManifest};
 pub use tls::{Certificates, LinkTls};
-pub use token::{InvisibleToken, TokenCheck};
 pub use version::{OlderNodes, is_too_old};

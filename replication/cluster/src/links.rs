@@ -11,7 +11,7 @@ use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll};
 
 use futures::StreamExt;
-use futures::future::{pending, poll_fn, ready};
+use futures::future::{pending, ready};
 use futures::task::AtomicWaker;
 use replicamq_proto::replication::v1 as wire;
 use replicamq_quorum::{AskAnswer, Epoch, Hello, Message, NodeId, PromiseAnswer};
@@ -422,13 +422,12 @@ impl Drop for Links {
 }
 
 impl LinkEvents {
-    /// The next event; `None` never comes while the [`Links`] live. May be
-    /// cancelled: nothing is taken before it is returned.
-    pub async fn recv(&mut self) -> Option<LinkEvent> {
-        poll_fn(|context| self.poll_recv(context)).await
+    #[cfg(test)]
+    pub(crate) async fn recv(&mut self) -> Option<LinkEvent> {
+        std::future::poll_fn(|context| self.poll_recv(context)).await
     }
 
-    /// Polls [`Self::recv`].
+    /// Polls for the next event. `None` never comes while the [`Links`] live.
     pub fn poll_recv(&mut self, context: &mut Context<'_>) -> Poll<Option<LinkEvent>> {
         self.shared.dropped.register(context.waker());
         loop {

@@ -40,7 +40,7 @@ use claims::Claims;
 #[cfg(any(test, fuzzing))]
 pub(crate) use fuzz::fuzz_znodes;
 use health::Health;
-pub use operate::{Change, ClusterView, KeeperAccess, LossPlan, OperateError, Operator, Place};
+pub use operate::{Change, ClusterView, KeeperAccess, OperateError, Operator, Place};
 pub use past::Past;
 pub use registry::Registry;
 use run::{Commands, Runner};

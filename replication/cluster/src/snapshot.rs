@@ -23,7 +23,8 @@ use crate::convert;
 use crate::limits::SNAPSHOT_FILES_MAX;
 
 pub(crate) use outgoing::Outgoing;
-pub use receive::{SnapshotError, Snapshots};
+pub use receive::SnapshotError;
+pub(crate) use receive::Snapshots;
 pub(crate) use send::SnapshotSender;
 pub(crate) use staging::Staged;
 
@@ -84,7 +85,7 @@ pub struct SnapshotFile {
 
 impl SnapshotManifest {
     /// The size of all files together.
-    pub fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         self.files
             .iter()
             .map(|file| file.bytes)

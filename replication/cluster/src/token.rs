@@ -13,6 +13,9 @@ use crate::quiet::Quiet;
 /// The name under which the token travels.
 const TOKEN: &str = "replicamq-token";
 
+const WRONG_TOKEN_LOGGED: &str = "refused a node with a wrong or missing security_token";
+const WRONG_TOKEN_ANSWER: &str =
+    "wrong or missing token: set the same security_token on every node";
 const CLEAR_TEXT_LOGGED: &str =
     "refused a node that connected without TLS, because replication_tls = required";
 const CLEAR_TEXT_ANSWER: &str =
@@ -31,61 +34,15 @@ pub(crate) fn sign<T>(token: &Token, mut request: Request<T>) -> Request<T> {
 
 /// Refuses requests without the right token, before anything of their body is read.
 #[derive(Clone, Debug)]
-pub struct TokenCheck {
+pub(crate) struct TokenCheck {
     token: Token,
     /// Also accepted, while the token is being changed.
     secondary: Token,
     requires_tls: bool,
-    door: Door,
     quiet: Arc<Quiet>,
 }
 
-/// What is guarded: whoever is refused, and whoever reads of it, should not look in
-/// the wrong place.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Door {
-    /// Only nodes come here.
-    Replication,
-    /// Tools come here, and nodes that ask the master for a tool.
-    Admin,
-}
-
-impl Door {
-    /// For the log of the node that refused.
-    fn refused(self) -> &'static str {
-        match self {
-            Self::Replication => "refused a node with a wrong or missing security_token",
-            Self::Admin => "refused a status request with a wrong or missing security_token",
-        }
-    }
-
-    /// For the one that was refused.
-    fn answer(self) -> &'static str {
-        match self {
-            Self::Replication => {
-                "wrong or missing token: set the same security_token on every node"
-            }
-            Self::Admin => {
-                "wrong or missing token: a status request needs the security_token of the queried node"
-            }
-        }
-    }
-}
-
-/// The token cannot travel in a header.
-#[derive(Debug, thiserror::Error)]
-#[error("the security_token may only hold visible ASCII characters")]
-pub struct InvisibleToken;
-
 impl TokenCheck {
-    /// A guard for the service that operators ask; `None` admits everybody.
-    pub fn admin(token: Option<&str>) -> Result<Self, InvisibleToken> {
-        let token = token.map(MetadataValue::try_from).transpose();
-        token
-            .map(|token| Self::new(token, Door::Admin))
-            .map_err(|_| InvisibleToken)
-    }
-
     pub(crate) fn with_secondary(self, secondary: Token) -> Self {
         Self { secondary, ..self }
     }
@@ -99,15 +56,10 @@ impl TokenCheck {
     }
 
     pub(crate) fn replication(token: Token) -> Self {
-        Self::new(token, Door::Replication)
-    }
-
-    fn new(token: Token, door: Door) -> Self {
         Self {
             token,
             secondary: None,
             requires_tls: false,
-            door,
             quiet: Arc::default(),
         }
     }
@@ -140,7 +92,7 @@ impl Interceptor for TokenCheck {
         let (logged, answer) = if lacks_tls {
             (CLEAR_TEXT_LOGGED, CLEAR_TEXT_ANSWER)
         } else {
-            (self.door.refused(), self.door.answer())
+            (WRONG_TOKEN_LOGGED, WRONG_TOKEN_ANSWER)
         };
         if self.quiet.allows(&from) {
             tracing::warn!(from, "{logged}");
@@ -162,27 +114,18 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn each_door_tells_its_own_visitors_what_they_lack() {
-        let token = Some(MetadataValue::from_static("right"));
-        let doors = [
-            (TokenCheck::replication(token), "on every node"),
-            (
-                TokenCheck::admin(Some("right")).unwrap(),
-                "a status request needs",
-            ),
-        ];
-        for (mut check, cure) in doors {
-            assert_eq!(answer(&mut check, Some("right")), Ok(()));
-            for wrong in [None, Some("wrong"), Some("righ"), Some("rightly")] {
-                let said = answer(&mut check, wrong).unwrap_err();
-                assert!(said.contains(cure), "{said}");
-            }
+    async fn a_wrong_or_missing_token_is_refused_with_the_remedy() {
+        let mut check = TokenCheck::replication(Some(MetadataValue::from_static("right")));
+        assert_eq!(answer(&mut check, Some("right")), Ok(()));
+        for wrong in [None, Some("wrong"), Some("righ"), Some("rightly")] {
+            let said = answer(&mut check, wrong).unwrap_err();
+            assert!(said.contains("on every node"), "{said}");
         }
     }
 
     #[tokio::test]
     async fn without_a_token_everybody_is_admitted() {
-        let mut check = TokenCheck::admin(None).unwrap();
+        let mut check = TokenCheck::replication(None);
         assert_eq!(answer(&mut check, None), Ok(()));
         assert_eq!(answer(&mut check, Some("any")), Ok(()));
     }

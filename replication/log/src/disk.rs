@@ -79,7 +79,7 @@ pub enum Aside {
 
 impl Aside {
     /// Whether [`Aside::join`] returns at once.
-    pub fn is_finished(&self) -> bool {
+    pub(crate) fn is_finished(&self) -> bool {
         match self {
             Self::Done(_) => true,
             Self::Thread(thread) => thread.is_finished(),
@@ -87,7 +87,7 @@ impl Aside {
     }
 
     /// Waits until it is done.
-    pub fn join(self) -> Result<Ready, DiskError> {
+    pub(crate) fn join(self) -> Result<Ready, DiskError> {
         match self {
             Self::Done(done) => done,
             Self::Thread(thread) => thread.join().expect("making a file does not panic"),

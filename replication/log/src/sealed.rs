@@ -102,7 +102,7 @@ pub fn store(disk: &dyn Disk, path: &Path, kind: &str, fields: &Fields) -> Resul
 }
 
 /// Replaces a file for those who read it while this machine runs: its disk takes no syncs.
-pub fn store_unsynced(
+pub(crate) fn store_unsynced(
     disk: &dyn Disk,
     path: &Path,
     kind: &str,

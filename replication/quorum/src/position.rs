@@ -13,7 +13,7 @@ pub struct Sequence(pub u64);
 impl Epoch {
     /// The one after this, if there is one.
     #[must_use]
-    pub fn next(self) -> Option<Self> {
+    pub(crate) fn next(self) -> Option<Self> {
         self.0.checked_add(1).map(Self)
     }
 }
@@ -144,7 +144,12 @@ impl EpochHistory {
     /// Two entries with the same position are the same entry (one master an
     /// epoch), and logs that agree at a position agree on all before it.
     #[must_use]
-    pub fn last_common(&self, last: Position, other: &Self, other_last: Position) -> Position {
+    pub(crate) fn last_common(
+        &self,
+        last: Position,
+        other: &Self,
+        other_last: Position,
+    ) -> Position {
         let end = |history: &Self, last: Position, epoch: Epoch| -> Option<Sequence> {
             let index = history.0.iter().position(|start| start.epoch == epoch)?;
             Some(match history.0.get(index + 1) {

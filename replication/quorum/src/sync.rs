@@ -31,7 +31,7 @@ impl SyncMode {
 
     /// Whether what was committed is on a quorum, so that any later master has it.
     #[must_use]
-    pub fn survives_the_master(self) -> bool {
+    pub(crate) fn survives_the_master(self) -> bool {
         self.local != Copy::None && self.remote != Copy::None
     }
 

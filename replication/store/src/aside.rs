@@ -51,11 +51,6 @@ impl Aside {
         }
         Ok(aside)
     }
-
-    /// All of it.
-    pub fn bytes(&self) -> u64 {
-        self.damaged_bytes + self.staging_bytes + self.outgoing_bytes + self.spare_bytes
-    }
 }
 
 /// The size of the tables that the store shares with outgoing checkpoints.

@@ -43,15 +43,13 @@ mod voters;
 mod writer;
 
 pub use aside::Aside;
-pub use backup::{BackupCheckpoint, UnreadableCheckpoint, VerifiedCheckpoint};
+pub use backup::{BackupCheckpoint, VerifiedCheckpoint};
 pub use budget::DiskBudget;
 pub use damage::Damage;
 pub use directory::{outgoing_directory, owner, staging_directory};
-pub use error::{
-    CheckpointError, ClusterError, FatalError, InstallError, OpenError, is_volume_full,
-};
+pub(crate) use error::{CheckpointError, ClusterError, InstallError};
+pub use error::{FatalError, OpenError, is_volume_full};
 pub use event::{Load, ReadLog, StoreEvent};
-pub use holds::LogHold;
 pub use identity::Identity;
 pub use install::{
     give_up, give_up_tables, install, leave_cluster_if_unused, replace_store, verify,
@@ -60,7 +58,7 @@ pub use look::{Seen, look};
 pub use options::{COMMANDS_MAX, Options, Scrub, SyncMode, SyncObserver};
 pub use readable::copy_readable;
 pub use replicamq_log::{BATCH_BYTES_MAX, DiskError, Fill, LogError};
-pub use restore::{Restore, RestoreError};
+pub use restore::Restore;
 pub use salvage::{add_to_salvaged, check_tables, salvage};
-pub use space::{Pressure, SpaceReport, release_space};
-pub use store::{CheckpointInfo, Notify, Opened, Sizes, Store};
+pub use space::{Pressure, release_space};
+pub use store::{CheckpointInfo, Notify, Opened, Store};

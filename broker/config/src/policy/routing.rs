@@ -43,7 +43,7 @@ fn single_address(text: &str) -> Result<Address<'_>, String> {
 /// The value of `forward_to`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Forwards(Vec<ForwardEntry>);
+pub(crate) struct Forwards(Vec<ForwardEntry>);
 
 /// A selector cannot be parsed without the `compatibility` key, so `resolve_routing` supplies the entries.
 impl From<Forwards> for Arc<[Forward]> {
@@ -168,7 +168,7 @@ affix! {
 /// One prefix of consumer queues, or a list of them.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(transparent)]
-pub struct Prefixes(Vec<Prefix>);
+pub(crate) struct Prefixes(Vec<Prefix>);
 
 impl From<Prefixes> for Arc<[Arc<str>]> {
     fn from(prefixes: Prefixes) -> Self {
@@ -200,7 +200,7 @@ impl<'de> Deserialize<'de> for Prefixes {
 
 /// The value of `delivery_mode`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Persistence(DeliveryMode);
+pub(crate) struct Persistence(DeliveryMode);
 
 impl FromStr for Persistence {
     type Err = String;

@@ -103,7 +103,7 @@ impl Bridge {
 
     /// Whether messages flow to this broker.
     #[must_use]
-    pub fn receives(&self) -> bool {
+    pub(crate) fn receives(&self) -> bool {
         !self.is_dialer || self.options.duplex
     }
 }

@@ -16,7 +16,7 @@ pub const DURABLE_KIND: u8 = durable::KIND;
 pub const DESTINATION_KINDS: [u8; 2] = [queue::KIND, topic::KIND];
 
 /// The key of a destination's record.
-pub type DestinationKey = [u8; 5];
+pub(crate) type DestinationKey = [u8; 5];
 
 /// A stored message.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -6,8 +6,8 @@ pub const SELECTOR_BYTES_MAX: usize = 256 << 10;
 
 /// Parentheses, signs and NOT around each other in a selector: what reads or evaluates it needs
 /// stack for each.
-pub const SELECTOR_DEPTH_MAX: usize = 64;
+pub(crate) const SELECTOR_DEPTH_MAX: usize = 64;
 
 /// Characters between two `%` of a LIKE, if `_` is among them: each costs so much time for each
 /// character of a text.
-pub const SELECTOR_RUN_CHARACTERS_MAX: usize = 256;
+pub(crate) const SELECTOR_RUN_CHARACTERS_MAX: usize = 256;

@@ -26,7 +26,7 @@ pub struct Redelivery {
 
 /// The value of an identifier: NULL if the message has no such header. What has to be copied to be read is
 /// [`Value::Other`] here: addresses, and some texts of Java.
-pub fn message_value<'v>(
+pub(crate) fn message_value<'v>(
     message: &'v Message,
     redelivery: Redelivery,
     identifier: &Identifier,

@@ -91,7 +91,7 @@ impl Decoder {
     }
 
     /// From the next frame on they may be so long.
-    pub fn allow_frames(&mut self, bytes_max: usize) {
+    pub(crate) fn allow_frames(&mut self, bytes_max: usize) {
         self.frame_bytes_max = bytes_max;
     }
 
@@ -111,7 +111,7 @@ impl Decoder {
     }
 
     /// What the last structure lacks, if it is a message whose frame was too large.
-    pub fn missing(&self) -> Option<Missing> {
+    pub(crate) fn missing(&self) -> Option<Missing> {
         self.missing
     }
 

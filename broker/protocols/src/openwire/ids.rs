@@ -154,7 +154,7 @@ impl MessageId {
     }
 
     /// Whether this is the id of a message.
-    pub fn is(&self, text: &str) -> bool {
+    pub(crate) fn is(&self, text: &str) -> bool {
         let Parts {
             producer, sequence, ..
         } = Parts::of(text);
@@ -297,24 +297,15 @@ impl fmt::Display for TransactionId {
 }
 
 impl SessionId {
-    pub fn connection(&self) -> ConnectionId {
+    pub(crate) fn connection(&self) -> ConnectionId {
         ConnectionId {
             value: self.connection_id.clone(),
         }
     }
 }
 
-impl ConsumerId {
-    pub fn session(&self) -> SessionId {
-        SessionId {
-            connection_id: self.connection_id.clone(),
-            value: self.session_id,
-        }
-    }
-}
-
 impl ProducerId {
-    pub fn session(&self) -> SessionId {
+    pub(crate) fn session(&self) -> SessionId {
         SessionId {
             connection_id: self.connection_id.clone(),
             value: self.session_id,

@@ -40,7 +40,7 @@ use crate::session::{
 };
 
 pub use self::bridge::{BridgeState, Dial};
-pub use self::fault::Fault;
+pub(crate) use self::fault::Fault;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Phase {
@@ -136,7 +136,7 @@ pub struct Session {
 
 impl Session {
     /// A session on a connection that was opened then.
-    pub fn new(config: Arc<SessionConfig>, opened_ms: u64) -> Self {
+    pub(crate) fn new(config: Arc<SessionConfig>, opened_ms: u64) -> Self {
         Self {
             config,
             unix_ms: 0,

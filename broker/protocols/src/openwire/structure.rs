@@ -215,7 +215,7 @@ macro_rules! structures {
 
         impl Structure {
             /// As in ActiveMQ.
-            pub fn name(&self) -> &'static str {
+            pub(crate) fn name(&self) -> &'static str {
                 match self {
                     $(Self::$name(_) => stringify!($name),)*
                 }

@@ -21,7 +21,7 @@ pub struct HeartBeat {
 
 impl HeartBeat {
     /// Reads a header value such as `10000,5000`.
-    pub fn parse(value: &str) -> Option<Self> {
+    pub(crate) fn parse(value: &str) -> Option<Self> {
         let (send, receive) = value.split_once(',')?;
         Some(Self {
             send_ms: send.trim().parse().ok()?,
@@ -32,7 +32,7 @@ impl HeartBeat {
     /// What holds for this end, given what the other offers: the slower of
     /// what one promises and the other wants, nothing if either says nothing.
     #[must_use]
-    pub fn agree(self, other: Self) -> Self {
+    pub(crate) fn agree(self, other: Self) -> Self {
         let slower = |promised: u64, wanted: u64| match (promised, wanted) {
             (0, _) | (_, 0) => 0,
             _ => promised.max(wanted),

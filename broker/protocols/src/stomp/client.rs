@@ -76,7 +76,7 @@ pub enum AckMode {
 
 impl AckMode {
     /// As headers write it.
-    pub fn as_str(self) -> &'static str {
+    pub(crate) fn as_str(self) -> &'static str {
         match self {
             Self::Auto => "auto",
             Self::Client => "client",
@@ -216,7 +216,8 @@ impl Client {
     }
 
     /// SEND.
-    pub fn send(&self, sending: &Sending<'_>, out: &mut BytesMut) {
+    #[cfg(test)]
+    pub(crate) fn send(&self, sending: &Sending<'_>, out: &mut BytesMut) {
         let mut writer = Writer::begin(Verb::Send, self.version, out);
         writer.header("destination", sending.destination);
         if sending.persistent {
@@ -251,7 +252,8 @@ impl Client {
     }
 
     /// UNSUBSCRIBE.
-    pub fn unsubscribe(&self, id: &str, with: With<'_>, out: &mut BytesMut) {
+    #[cfg(test)]
+    pub(crate) fn unsubscribe(&self, id: &str, with: With<'_>, out: &mut BytesMut) {
         Writer::begin(Verb::Unsubscribe, self.version, out)
             .header("id", id)
             .optional("receipt", with.receipt)
@@ -264,7 +266,8 @@ impl Client {
     }
 
     /// NACK of a MESSAGE; there is none in 1.0.
-    pub fn nack(&self, message: &Frame, with: With<'_>, out: &mut BytesMut) {
+    #[cfg(test)]
+    pub(crate) fn nack(&self, message: &Frame, with: With<'_>, out: &mut BytesMut) {
         self.acknowledge(Verb::Nack, message, with, out);
     }
 
@@ -283,20 +286,24 @@ impl Client {
     }
 
     /// BEGIN.
-    pub fn begin(&self, transaction: &str, receipt: Option<&str>, out: &mut BytesMut) {
+    #[cfg(test)]
+    pub(crate) fn begin(&self, transaction: &str, receipt: Option<&str>, out: &mut BytesMut) {
         self.transaction(Verb::Begin, transaction, receipt, out);
     }
 
     /// COMMIT.
-    pub fn commit(&self, transaction: &str, receipt: Option<&str>, out: &mut BytesMut) {
+    #[cfg(test)]
+    pub(crate) fn commit(&self, transaction: &str, receipt: Option<&str>, out: &mut BytesMut) {
         self.transaction(Verb::Commit, transaction, receipt, out);
     }
 
     /// ABORT.
-    pub fn abort(&self, transaction: &str, receipt: Option<&str>, out: &mut BytesMut) {
+    #[cfg(test)]
+    pub(crate) fn abort(&self, transaction: &str, receipt: Option<&str>, out: &mut BytesMut) {
         self.transaction(Verb::Abort, transaction, receipt, out);
     }
 
+    #[cfg(test)]
     fn transaction(&self, verb: Verb, name: &str, receipt: Option<&str>, out: &mut BytesMut) {
         Writer::begin(verb, self.version, out)
             .header("transaction", name)

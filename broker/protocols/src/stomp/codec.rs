@@ -112,7 +112,7 @@ impl Decoder {
     }
 
     /// From the next frame on bodies may have so many bytes.
-    pub fn allow_bodies(&mut self, bytes_max: usize) {
+    pub(crate) fn allow_bodies(&mut self, bytes_max: usize) {
         self.limits.body_bytes_max = bytes_max;
     }
 
@@ -175,7 +175,7 @@ impl Decoder {
     ///
     /// After a violation the stream cannot be read any further: each call
     /// answers with the same violation.
-    pub fn decode_into(
+    pub(crate) fn decode_into(
         &mut self,
         input: &mut BytesMut,
         frame: &mut Frame,
@@ -211,13 +211,14 @@ impl Decoder {
     }
 
     /// Whether a frame has begun and not ended.
-    pub fn is_within_frame(&self) -> bool {
+    #[cfg(any(test, fuzzing))]
+    pub(crate) fn is_within_frame(&self) -> bool {
         !matches!(self.state, State::Command { scanned: 0 })
     }
 
     /// How many bytes the input must hold before another call makes sense,
     /// where that is known: make so much room.
-    pub fn wanted(&self) -> usize {
+    pub(crate) fn wanted(&self) -> usize {
         match self.state {
             State::Counted { length } if self.is_chunked => length.min(CHUNK_BYTES) + 1,
             State::Counted { length } => length.saturating_add(1),

@@ -50,7 +50,7 @@ pub enum Verb {
 
 impl Verb {
     /// As the wire spells it.
-    pub fn as_str(self) -> &'static str {
+    pub(crate) fn as_str(self) -> &'static str {
         match self {
             Self::Connect => "CONNECT",
             Self::Stomp => "STOMP",
@@ -71,7 +71,7 @@ impl Verb {
     }
 
     /// The verb that a command line names; case counts.
-    pub fn parse(line: &[u8]) -> Option<Self> {
+    pub(crate) fn parse(line: &[u8]) -> Option<Self> {
         Some(match line {
             b"CONNECT" => Self::Connect,
             b"STOMP" => Self::Stomp,
@@ -93,14 +93,14 @@ impl Verb {
     }
 
     /// Whether frames of this kind may have a body.
-    pub fn has_body(self) -> bool {
+    pub(crate) fn has_body(self) -> bool {
         matches!(self, Self::Send | Self::Message | Self::Error)
     }
 
     /// Whether these frames come before both ends know which version they
     /// speak: their headers are neither escaped nor trimmed. The specification
     /// does not name STOMP here, but its reason holds, and clients go by it.
-    pub fn opens(self) -> bool {
+    pub(crate) fn opens(self) -> bool {
         matches!(self, Self::Connect | Self::Stomp | Self::Connected)
     }
 }
@@ -176,7 +176,7 @@ impl Frame {
     }
 
     /// How many headers there are.
-    pub fn headers_len(&self) -> usize {
+    pub(crate) fn headers_len(&self) -> usize {
         self.ends.len()
     }
 

@@ -84,7 +84,7 @@ pub struct Session {
 
 impl Session {
     /// A session on a connection that was opened then; `id` is told to the client.
-    pub fn new(config: Arc<SessionConfig>, id: String, opened_ms: u64) -> Self {
+    pub(crate) fn new(config: Arc<SessionConfig>, id: String, opened_ms: u64) -> Self {
         let limits = config.stomp.limits;
         Self {
             decoder: Decoder::for_server(Limits {
@@ -531,7 +531,8 @@ impl Session {
     }
 
     /// The version that both ends speak; 1.0 before CONNECT.
-    pub fn version(&self) -> Version {
+    #[cfg(any(test, fuzzing))]
+    pub(crate) fn version(&self) -> Version {
         self.version
     }
 

@@ -28,7 +28,7 @@ impl Version {
     }
 
     /// The version that a header names.
-    pub fn parse(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         match text.trim() {
             "1.0" => Some(Self::V1_0),
             "1.1" => Some(Self::V1_1),
@@ -39,7 +39,7 @@ impl Version {
 
     /// The highest version that both ends speak. A client that does not send
     /// `accept-version` speaks 1.0.
-    pub fn negotiate(accept: Option<&str>) -> Option<Self> {
+    pub(crate) fn negotiate(accept: Option<&str>) -> Option<Self> {
         match accept {
             None => Some(Self::V1_0),
             Some(list) => list.split(',').filter_map(Self::parse).max(),

@@ -147,7 +147,7 @@ fn escapes(version: Version) -> &'static str {
 
 impl Violation {
     /// A few words for the `message` header of an ERROR.
-    pub fn title(&self) -> &'static str {
+    pub(crate) fn title(&self) -> &'static str {
         match self {
             Self::UnknownCommand { .. } => "unknown command",
             Self::CommandTooLong { .. }

@@ -165,11 +165,6 @@ impl AdminHandle {
         &self.shared.config
     }
 
-    /// The advertised URLs of this node's client connectors.
-    pub fn client_urls(&self) -> Vec<String> {
-        self.shared.state.borrow().listeners.urls.clone()
-    }
-
     pub(crate) fn monitor(&self) -> &Arc<Monitor> {
         &self.shared.monitor
     }
@@ -179,7 +174,7 @@ impl AdminHandle {
     }
 
     /// The failed logins on all ports of this node.
-    pub fn login_failures(&self) -> crate::auth::LoginFailures {
+    pub(crate) fn login_failures(&self) -> crate::auth::LoginFailures {
         self.authenticator().throttle().failures()
     }
 
@@ -188,7 +183,7 @@ impl AdminHandle {
     }
 
     /// Applies the roles and tokens of a reloaded configuration.
-    pub fn reconfigure(&self, config: &Config) {
+    pub(crate) fn reconfigure(&self, config: &Config) {
         self.shared.guard.reconfigure(config);
     }
 

@@ -57,7 +57,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 const WARN_EVERY: Duration = Duration::from_mins(1);
 
 /// Builds the HTTP routes. It is called on the admin port's runtime.
-pub type HttpRoutes = fn(AdminHandle) -> Router;
+pub(crate) type HttpRoutes = fn(AdminHandle) -> Router;
 
 /// The connection of a request, in the request's extensions.
 #[derive(Debug, Clone)]

@@ -35,7 +35,7 @@ struct State {
 
 impl Pipe {
     /// Two connected ends.
-    pub fn pair() -> (Self, Self) {
+    pub(crate) fn pair() -> (Self, Self) {
         let shared = Arc::new(Shared::default());
         let end = |side| Self {
             shared: Arc::clone(&shared),
@@ -45,7 +45,8 @@ impl Pipe {
     }
 
     /// Writes all of `output`, and removes the bytes from it as they are written.
-    pub async fn send(&self, output: &mut BytesMut) -> io::Result<()> {
+    #[cfg(test)]
+    pub(crate) async fn send(&self, output: &mut BytesMut) -> io::Result<()> {
         while !self.try_send(output)? {
             self.writable().await;
         }

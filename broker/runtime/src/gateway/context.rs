@@ -232,11 +232,6 @@ impl Context {
         )
     }
 
-    /// Whether the broker has users.
-    pub fn has_users(&self) -> bool {
-        self.0.settings.users().is_some()
-    }
-
     /// Verifies credentials, with the rate limit and the audit log. An empty user name asks for anonymous access.
     pub async fn log_in(
         &self,

@@ -18,7 +18,7 @@ use super::{DamagedRecord, Phase, Status};
 
 /// The state of a store's copy of another site's data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum StoredCopy {
+pub(crate) enum StoredCopy {
     /// A primary site, or a standby site that has received nothing.
     Absent,
     /// Part of a first snapshot, which is unusable.
@@ -43,7 +43,7 @@ impl StoredCopy {
 }
 
 /// Interprets the value of [`super::COPY_KEY`].
-pub fn stored_copy(value: Option<&[u8]>) -> Result<StoredCopy, DamagedRecord> {
+pub(crate) fn stored_copy(value: Option<&[u8]>) -> Result<StoredCopy, DamagedRecord> {
     Ok(StoredCopy::of(&decode(value.unwrap_or_default())?))
 }
 

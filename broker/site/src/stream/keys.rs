@@ -6,7 +6,7 @@ use replicamq_proto::store::v1::op::Kind;
 use replicamq_proto::store::v1::{DeleteRange, Op, Put};
 
 pub const COPY_KEY: &[u8] = b"Yc";
-pub const LINEAGE_KEY: &[u8] = b"Yl";
+pub(crate) const LINEAGE_KEY: &[u8] = b"Yl";
 
 /// Every key is in `FIRST..END`.
 pub(super) const FIRST: &[u8] = &[0];

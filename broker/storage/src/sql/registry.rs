@@ -29,10 +29,6 @@ pub struct Registry {
 }
 
 impl Registry {
-    pub fn new(settings: &Settings) -> Self {
-        Self::on(Hosts::new(&settings.sql.database), settings)
-    }
-
     pub(super) fn on(hosts: Hosts, settings: &Settings) -> Self {
         Self {
             hosts,

@@ -13,7 +13,7 @@ use replicamq_proto::archive::v1::{
 };
 use replicamq_transport::clock;
 
-use crate::status::{Access, RetryingClient};
+use crate::status::RetryingClient;
 use crate::terminal::{self, escape};
 
 /// The entries of one request, which may exceed the size only with a single entry.
@@ -32,7 +32,7 @@ const FULL_PAUSE: Duration = Duration::from_millis(100);
 /// Every method returns after the commit, and can be repeated after a failure or a crash. Entries hold complete
 /// messages, without `external_body`. A call may have any number of entries; a failure can leave a prefix imported.
 #[derive(Debug)]
-pub struct Importer {
+pub(crate) struct Importer {
     client: RetryingClient,
     pub(super) source: String,
     /// How long to wait for space in a full target.
@@ -41,10 +41,6 @@ pub struct Importer {
 
 impl Importer {
     /// `source` must be the same in each run that imports from the same origin.
-    pub fn new(access: Access, source: String) -> Self {
-        Self::with_client(RetryingClient::new(access), source)
-    }
-
     pub(crate) fn with_client(client: RetryingClient, source: String) -> Self {
         Self {
             client,
@@ -56,12 +52,12 @@ impl Importer {
     /// Creates the target if it is missing, and returns the progress of earlier calls with its unreleased keys.
     ///
     /// Calling it again after the last batch completes the target's line in the audit log.
-    pub async fn open(&mut self, target: &Target) -> anyhow::Result<ImportProgress> {
+    pub(crate) async fn open(&mut self, target: &Target) -> anyhow::Result<ImportProgress> {
         self.submit(self.request(target, None), &[]).await
     }
 
     /// Imports entries, of which the first has this position among the source's entries for the target.
-    pub async fn import_at(
+    pub(crate) async fn import_at(
         &mut self,
         target: &Target,
         position: u64,
@@ -73,7 +69,7 @@ impl Importer {
 
     /// Releases keys, then imports each entry unless the broker holds its `key`. Of entries with equal keys, only the
     /// first is imported. The result has the total, but lists keys only if `entries` is empty.
-    pub async fn import_keyed(
+    pub(crate) async fn import_keyed(
         &mut self,
         target: &Target,
         entries: &[Entry],

@@ -64,7 +64,7 @@ impl Default for Opening {
 
 /// Why there is no connection, or none any more.
 #[derive(Debug, Error)]
-pub enum ConnectionError {
+pub(crate) enum ConnectionError {
     #[error("connect")]
     Unreachable(#[source] io::Error),
     /// One end does not like the other's certificate, or does not speak TLS.
@@ -110,7 +110,10 @@ pub struct Connection {
 
 impl Connection {
     /// Connects and waits for CONNECTED.
-    pub async fn open(address: &Endpoint, opening: &Opening) -> Result<Self, ConnectionError> {
+    pub(crate) async fn open(
+        address: &Endpoint,
+        opening: &Opening,
+    ) -> Result<Self, ConnectionError> {
         let after = opening.timeout;
         let mut connection = timeout(after, Self::handshake(address, opening))
             .await
@@ -161,22 +164,22 @@ impl Connection {
         }
     }
 
-    pub fn version(&self) -> Version {
+    pub(crate) fn version(&self) -> Version {
         self.client.version()
     }
 
     /// What encodes frames, and where they go.
-    pub fn writer(&mut self) -> (&Client, &mut BytesMut) {
+    pub(crate) fn writer(&mut self) -> (&Client, &mut BytesMut) {
         (&self.client, &mut self.output)
     }
 
     /// Bytes that wait to be sent.
-    pub fn unsent(&self) -> usize {
+    pub(crate) fn unsent(&self) -> usize {
         self.output.len()
     }
 
     /// The next frame, if it has been read already. An ERROR frame is an error.
-    pub fn received(&mut self, frame: &mut Frame) -> Result<bool, ConnectionError> {
+    pub(crate) fn received(&mut self, frame: &mut Frame) -> Result<bool, ConnectionError> {
         let now = clock::monotonic_ms();
         if !self.client.receive(&mut self.input, now, frame)? {
             return Ok(false);
@@ -191,7 +194,7 @@ impl Connection {
     }
 
     /// Sends what waits and answers with the next frame. May be dropped at any time.
-    pub async fn receive(&mut self, frame: &mut Frame) -> Result<(), ConnectionError> {
+    pub(crate) async fn receive(&mut self, frame: &mut Frame) -> Result<(), ConnectionError> {
         while !self.received(frame)? {
             self.exchange().await?;
         }
@@ -199,7 +202,7 @@ impl Connection {
     }
 
     /// Waits until bytes came or went, or a sign of life is due. May be dropped at any time.
-    pub async fn exchange(&mut self) -> Result<(), ConnectionError> {
+    pub(crate) async fn exchange(&mut self) -> Result<(), ConnectionError> {
         if self.deaf.is_some() {
             return self.hear_out().await;
         }
@@ -240,7 +243,7 @@ impl Connection {
 
     /// Sends everything that waits. Reads meanwhile: a broker that waits for us to
     /// read would otherwise wait forever.
-    pub async fn flush(&mut self) -> Result<(), ConnectionError> {
+    pub(crate) async fn flush(&mut self) -> Result<(), ConnectionError> {
         while !self.output.is_empty() || self.stream.holds_back() {
             if let Err(error) = self.exchange().await {
                 // What else came is lost with the connection, but not why it is lost.
@@ -253,7 +256,7 @@ impl Connection {
     }
 
     /// Says goodbye and waits until the broker has done everything that was asked.
-    pub async fn end(mut self) -> Result<(), ConnectionError> {
+    pub(crate) async fn end(mut self) -> Result<(), ConnectionError> {
         const FAREWELL: &str = "farewell";
         self.client.disconnect(Some(FAREWELL), &mut self.output);
         let mut frame = Frame::new(Verb::Receipt);

@@ -13,7 +13,7 @@ use replicamq_transport::tls::Trust;
 
 /// Which broker, and as whom.
 #[derive(Debug, Clone, Args)]
-pub struct ClientOptions {
+pub(crate) struct ClientOptions {
     /// Broker URI; for a cluster, list all nodes and the client finds the master:
     /// failover:(tcp://a:61613,tcp://b:61613,tcp://c:61613)
     #[arg(
@@ -125,7 +125,7 @@ impl ClientOptions {
     }
 
     /// Fails where the files for TLS cannot be used; they are read only if a broker wants it.
-    pub fn opening(&self) -> anyhow::Result<Opening> {
+    pub(crate) fn opening(&self) -> anyhow::Result<Opening> {
         let trust = Trust {
             ca: self.tls_ca.clone(),
             identity: self.tls_certificate.clone().zip(self.tls_key.clone()),

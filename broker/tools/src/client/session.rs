@@ -49,7 +49,7 @@ pub enum Event {
 
 /// Why a session cannot go on.
 #[derive(Debug, Error)]
-pub enum SessionError {
+pub(crate) enum SessionError {
     #[error("no broker at {tried}")]
     NoBroker {
         /// Every address, with what it answered, but the last.
@@ -156,12 +156,12 @@ pub struct Session {
 
 impl Session {
     /// Finds a broker and connects, however long it takes.
-    pub async fn open(uri: BrokerUri, opening: Opening) -> Result<Self, SessionError> {
+    pub(crate) async fn open(uri: BrokerUri, opening: Opening) -> Result<Self, SessionError> {
         Self::open_within(uri, opening, None).await
     }
 
     /// Finds a broker and connects, unless that takes longer than `limit`.
-    pub async fn open_within(
+    pub(crate) async fn open_within(
         uri: BrokerUri,
         opening: Opening,
         limit: Option<Duration>,
@@ -194,22 +194,22 @@ impl Session {
     }
 
     /// The connection alone, for those who want no second one.
-    pub fn into_connection(self) -> Connection {
+    pub(crate) fn into_connection(self) -> Connection {
         self.connection.expect("a session is opened with one")
     }
 
     /// The broker that the session speaks to, or spoke to last.
-    pub fn address(&self) -> &Endpoint {
+    pub(crate) fn address(&self) -> &Endpoint {
         &self.uri.addresses[self.first]
     }
 
     /// Whether there is a broker at present.
-    pub fn is_connected(&self) -> bool {
+    pub(crate) fn is_connected(&self) -> bool {
         self.connection.is_some()
     }
 
     /// How many frames wait for their receipts.
-    pub fn unsafe_len(&self) -> usize {
+    pub(crate) fn unsafe_len(&self) -> usize {
         self.unsafe_yet.len()
     }
 
@@ -219,12 +219,12 @@ impl Session {
     }
 
     /// Bytes that wait for the socket.
-    pub fn unsent(&self) -> usize {
+    pub(crate) fn unsent(&self) -> usize {
         self.connection.as_ref().map_or(0, Connection::unsent)
     }
 
     /// Sends a frame that must arrive. [`Event::Receipt`] with the number returned says that it is safe.
-    pub fn send_safely(&mut self, frame: Frame) -> u64 {
+    pub(crate) fn send_safely(&mut self, frame: Frame) -> u64 {
         self.last += 1;
         let number = self.last;
         let frame = frame.with("receipt", &number.to_string());
@@ -233,7 +233,7 @@ impl Session {
     }
 
     /// Sends frames as one transaction, which must arrive; one receipt for all.
-    pub fn send_transaction(&mut self, frames: Vec<Frame>) -> u64 {
+    pub(crate) fn send_transaction(&mut self, frames: Vec<Frame>) -> u64 {
         self.last += 1;
         let number = self.last;
         let name = format!("tx-{number}");
@@ -261,7 +261,7 @@ impl Session {
     }
 
     /// Sends a frame once: it is lost with the connection.
-    pub fn send_once(&mut self, frame: &Frame) {
+    pub(crate) fn send_once(&mut self, frame: &Frame) {
         if let Some(connection) = &mut self.connection {
             let version = connection.version();
             encode(frame, version, connection.writer().1);
@@ -270,26 +270,26 @@ impl Session {
 
     /// Asks for an answer on this connection: [`Event::Receipt`] with the number returned,
     /// unless the connection is lost before.
-    pub fn send_once_with_receipt(&mut self, frame: Frame) -> u64 {
+    pub(crate) fn send_once_with_receipt(&mut self, frame: Frame) -> u64 {
         self.last += 1;
         self.send_once(&frame.with("receipt", &self.last.to_string()));
         self.last
     }
 
     /// Acknowledges a delivery, in the way of the version.
-    pub fn acknowledge(&mut self, message: &Frame, transaction: Option<&str>) -> u64 {
+    pub(crate) fn acknowledge(&mut self, message: &Frame, transaction: Option<&str>) -> u64 {
         let ack = acknowledgement(message, self.version, transaction);
         self.send_once_with_receipt(ack)
     }
 
     /// Begins to receive, on this connection and on those after it.
-    pub fn subscribe(&mut self, subscription: Subscription) {
+    pub(crate) fn subscribe(&mut self, subscription: Subscription) {
         self.send_once(&subscription.frame());
         self.subscriptions.push(subscription);
     }
 
     /// Waits until everything written so far has left, on whatever connection.
-    pub async fn flush(&mut self) -> Result<(), SessionError> {
+    pub(crate) async fn flush(&mut self) -> Result<(), SessionError> {
         while let Some(connection) = &mut self.connection {
             match connection.flush().await {
                 Ok(()) => return Ok(()),
@@ -301,7 +301,7 @@ impl Session {
 
     /// The next thing that happens; sends what waits meanwhile. Dropped while a
     /// new broker is looked for, it begins anew when called again.
-    pub async fn next(&mut self) -> Result<Event, SessionError> {
+    pub(crate) async fn next(&mut self) -> Result<Event, SessionError> {
         let mut frame = Frame::new(Verb::Message);
         loop {
             let Some(connection) = &mut self.connection else {
@@ -332,7 +332,7 @@ impl Session {
 
     /// Ends the conversation once the broker has done all that was asked. What it did
     /// not do by then stays in `unsafe_len`.
-    pub async fn close(mut self) -> Result<(), SessionError> {
+    pub(crate) async fn close(mut self) -> Result<(), SessionError> {
         if self.connection.is_none() {
             return Ok(());
         }

@@ -88,7 +88,7 @@ impl Default for Failover {
 
 impl Failover {
     /// The pause after this one.
-    pub fn delay_after(&self, delay: Duration) -> Duration {
+    pub(crate) fn delay_after(&self, delay: Duration) -> Duration {
         delay.mul_f64(self.multiplier).min(self.delay_max)
     }
 }
@@ -241,7 +241,7 @@ fn set(failover: &mut Failover, name: &str, value: &str) -> Result<(), String> {
 
 impl BrokerUri {
     /// One of the brokers is reached over TLS.
-    pub fn wants_tls(&self) -> bool {
+    pub(crate) fn wants_tls(&self) -> bool {
         let is_tls = |broker: &Endpoint| broker.transport == Transport::Tls;
         self.addresses.iter().any(is_tls)
     }

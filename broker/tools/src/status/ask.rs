@@ -48,7 +48,7 @@ struct Off {
 
 impl Access {
     /// From a node's own configuration file.
-    pub fn from_config(path: &Path) -> anyhow::Result<Self> {
+    pub(crate) fn from_config(path: &Path) -> anyhow::Result<Self> {
         let config = config::load_file(path)?;
         let admin = config.admin.ok_or_else(|| Off {
             path: path.display().to_string(),
@@ -111,7 +111,7 @@ pub enum AskError {
 
 impl AskError {
     /// Whether the call could succeed later, after a restart or a failover.
-    pub fn is_transient(&self) -> bool {
+    pub(crate) fn is_transient(&self) -> bool {
         matches!(self, Self::Unreachable { .. } | Self::Failed { .. })
     }
 }

@@ -5,7 +5,6 @@ mod text;
 
 use std::collections::BTreeMap;
 
-use replicamq_config::MemberRole;
 use replicamq_proto::admin::v1::{
     DestinationStatus, MemberStatus, SiteStatus, StatusResponse, WaitingProducer,
 };
@@ -266,29 +265,6 @@ impl From<WaitingProducer> for Waiting {
     }
 }
 
-impl Report {
-    /// Every node of the cluster is there, follows one master and misses nothing.
-    pub fn is_caught_up(&self) -> bool {
-        let role = |wanted: MemberRole<'_>| {
-            self.members
-                .iter()
-                .filter(|member| MemberRole::parse(&member.role) == wanted)
-                .count()
-        };
-        if self.has_locked_store() {
-            return role(MemberRole::Master) == 1
-                && role(MemberRole::Standby) + 1 == self.members.len();
-        }
-        let replicas = self.replicas as usize;
-        role(MemberRole::Master) == 1
-            && role(MemberRole::Master) + role(MemberRole::Replica) == replicas
-            && self
-                .members
-                .iter()
-                .all(|member| member.connected && member.lag_entries == 0)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -315,28 +291,6 @@ mod tests {
             members,
             ..StatusResponse::default()
         })
-    }
-
-    #[test]
-    fn a_cluster_is_caught_up_when_all_follow_one_master() {
-        let all = || {
-            vec![
-                member("b-2", "master", 0),
-                member("b-1", "replica", 0),
-                member("b-3", "replica", 0),
-            ]
-        };
-        assert!(report(all()).is_caught_up());
-        assert!(!report(all()[..2].to_vec()).is_caught_up());
-        let mut behind = all();
-        behind[2] = member("b-3", "replica", 1);
-        assert!(!report(behind).is_caught_up());
-        let mut gone = all();
-        gone[1].connected = false;
-        assert!(!report(gone).is_caught_up());
-        let mut electing = all();
-        electing[0] = member("b-2", "electing", 0);
-        assert!(!report(electing).is_caught_up());
     }
 
     #[test]

@@ -84,7 +84,7 @@ async fn receive(world: &Path, manifest: SnapshotManifest, input: &mut Input<'_>
         if input.is_empty() {
             break;
         }
-        let whole = |(index, file): (usize, &crate::SnapshotFile)| {
+        let whole = |(index, file): (usize, &crate::snapshot::SnapshotFile)| {
             contents.get(index).map(Vec::len) == usize::try_from(file.bytes).ok()
         };
         let next = manifest

@@ -11,7 +11,6 @@ use replicamq_proto::reported::MemberRole;
 use replicamq_quorum::{Epoch, NodeId, Position, Resizing, majority};
 use zookeeper_client as zk;
 
-pub use self::loss::LossPlan;
 pub use self::request::Change;
 use super::advice::{explain, remedy};
 use super::copy::{CopyRecord, CopyState, Registration};

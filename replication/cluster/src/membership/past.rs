@@ -24,7 +24,7 @@ impl Past {
 
     /// Both.
     #[must_use]
-    pub fn max(self, other: Self) -> Self {
+    pub(crate) fn max(self, other: Self) -> Self {
         Self {
             held: self.held.max(other.held),
             promised: self.promised.max(other.promised),

@@ -110,7 +110,7 @@ impl Broker {
     }
 
     /// The same from behind one of them on, so many at most.
-    pub fn destinations_after(
+    pub(crate) fn destinations_after(
         &self,
         last: Option<&DestinationStatus>,
         most: usize,

@@ -2,7 +2,8 @@
 
 use super::super::{Selector, SelectorError, StringNumbers};
 use super::refused;
-use crate::{SELECTOR_BYTES_MAX, SELECTOR_DEPTH_MAX};
+use crate::SELECTOR_BYTES_MAX;
+use crate::selector::limits::SELECTOR_DEPTH_MAX;
 
 #[track_caller]
 fn ends(text: &str, column: usize, expected: &str) {

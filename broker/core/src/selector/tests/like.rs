@@ -92,10 +92,10 @@ fn an_escape_takes_the_meaning_of_what_follows() {
 
 #[test]
 fn a_run_with_any_character_in_it_has_a_limit() {
-    let longest = "_".repeat(crate::SELECTOR_RUN_CHARACTERS_MAX);
+    let longest = "_".repeat(crate::selector::limits::SELECTOR_RUN_CHARACTERS_MAX);
     assert!(Pattern::new(&format!("%{longest}%{longest}"), None).is_ok());
     assert_eq!(Pattern::new(&format!("%{longest}a%"), None), Err(TooLong));
-    let text = "a".repeat(10 * crate::SELECTOR_RUN_CHARACTERS_MAX);
+    let text = "a".repeat(10 * crate::selector::limits::SELECTOR_RUN_CHARACTERS_MAX);
     assert!(Pattern::new(&text, None).is_ok_and(|pattern| pattern.matches(&text)));
 }
 

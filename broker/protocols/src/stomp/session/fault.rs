@@ -201,7 +201,7 @@ impl Fault {
     }
 
     /// A few words for the `message` header of the ERROR.
-    pub fn title(&self) -> &'static str {
+    pub(crate) fn title(&self) -> &'static str {
         match self {
             Self::Violation(violation) => violation.title(),
             Self::Refused(refusal) => refusal_title(refusal),

@@ -7,7 +7,7 @@ use crate::terminal::table;
 
 impl Report {
     /// Whether a lock in a shared directory or a database selects the master.
-    pub fn has_locked_store(&self) -> bool {
+    pub(crate) fn has_locked_store(&self) -> bool {
         ReportedStore::parse(&self.store).is_locked()
     }
 
@@ -73,12 +73,5 @@ mod tests {
         let json = serde_json::to_value(&report).unwrap();
         assert_eq!(json["store"], "sql");
         assert_eq!(json["store_location"], "postgres://db:5432/mq");
-    }
-
-    #[test]
-    fn brokers_are_caught_up_when_all_but_the_master_stand_by() {
-        assert!(report(["master", "standby"]).is_caught_up());
-        assert!(!report(["master", "absent"]).is_caught_up());
-        assert!(!report(["standby", "standby"]).is_caught_up());
     }
 }

@@ -11,7 +11,7 @@ use crate::terminal::{bytes, table};
 
 impl Report {
     /// For people.
-    pub fn lines(&self) -> Vec<String> {
+    pub(crate) fn lines(&self) -> Vec<String> {
         let known = |text: &str| match text {
             "" => "-".to_owned(),
             text => text.to_owned(),

@@ -27,7 +27,7 @@ const HEARTBEAT: HeartBeat = HeartBeat {
 
 impl Session {
     /// The dialing end of a bridge, on a connection that was opened at `opened_ms`.
-    pub fn dial(config: Arc<SessionConfig>, dial: Dial, opened_ms: u64) -> Self {
+    pub(crate) fn dial(config: Arc<SessionConfig>, dial: Dial, opened_ms: u64) -> Self {
         let bridge = Bridge {
             remote: RemoteBroker::default(),
             options: dial.options,
