@@ -145,10 +145,9 @@ fn one_failed_sync_while_store_damage_is_recorded_keeps_the_vote() {
     let directory = tempfile::tempdir().unwrap();
     Notes::create(&RealDisk, directory.path(), Fill::Filled).unwrap();
     let open = |disk: Arc<dyn Disk>| Notes::open(disk, directory.path()).unwrap().unwrap();
-    let disk = SickDisk {
-        fails_one_sync: true.into(),
-        ..SickDisk::default()
-    };
-    open(Arc::new(disk)).record_store_damage();
+    let disk = Arc::new(SickDisk::default());
+    let notes = open(Arc::<SickDisk>::clone(&disk));
+    disk.fails_one_sync.store(true, Ordering::Relaxed);
+    notes.record_store_damage();
     assert!(open(Arc::new(RealDisk)).is_log_only());
 }
