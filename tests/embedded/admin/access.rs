@@ -294,6 +294,26 @@ async fn each_call_gives_each_caller_what_the_manual_promises() {
     assert_eq!((orders.depth, orders.is_paused), (1, false));
 }
 
+#[tokio::test]
+async fn where_clients_need_no_login_a_local_caller_can_undo_its_purge_but_not_read() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("definitions.toml");
+    let user = format!("[[user]]\nname = 'mona'\npassword_hash = '{HASH}'");
+    std::fs::write(&file, format!("require_login = false\n{user}\n{HISTORY}")).unwrap();
+    let (broker, ..) = &filled(&format!("definitions_file = '{}'", file.display())).await;
+    let channel = channel(broker).await;
+    let cases = reads_and_sends("", MessageLocator::default());
+    for (name, request, _) in cases {
+        let expected = if name == "ReplayHistory" {
+            Served
+        } else {
+            Login
+        };
+        let answer = call(channel.clone(), name, request, None).await;
+        assert_eq!(outcome(&answer), expected, "{name}");
+    }
+}
+
 fn outcome(answer: &Result<Vec<u8>, Status>) -> Outcome {
     match answer.as_ref().map(|bytes| String::from_utf8_lossy(bytes)) {
         Ok(text) if text.contains(BODY) => Bodies,

@@ -13,7 +13,7 @@ use tonic::{Request, Status};
 use super::Role::{Admin, Monitor, Operator};
 use super::audit::Object::Touched as TOUCHED;
 use super::audit::{denials, dry_run, once, view};
-use super::dispatch::Does::{Changes, Reads, Sends, Views};
+use super::dispatch::Does::{Changes, Reads, Replays, Sends, Views};
 use super::dispatch::Place::{Master, MasterUnlessLocal, Receiver, SiteMaster};
 use super::dispatch::{ANYONE, Call, Row, dispatch};
 use super::forward::Received;
@@ -163,7 +163,7 @@ macro_rules! calls {
             ListHistory list_history own_list_history(wire::ListHistoryRequest) -> wire::ListHistoryResponse
                 [Reads, Monitor, touched::history(it.filter.as_ref(), ""), Master, Slow, view()]
             ReplayHistory replay_history own_replay_history(wire::ChangeHistoryRequest) -> wire::ChangeHistoryResponse
-                [Sends, Operator, touched::history(it.filter.as_ref(), &it.to), Master, Slow, inspect::history_audit("replay history", it)]
+                [Replays, Operator, touched::history(it.filter.as_ref(), &it.to), Master, Slow, inspect::history_audit("replay history", it)]
             EraseHistory erase_history own_erase_history(wire::ChangeHistoryRequest) -> wire::ChangeHistoryResponse
                 [Changes, Admin, touched::history(it.filter.as_ref(), ""), Master, Slow, inspect::history_audit("erase history", it)]
 

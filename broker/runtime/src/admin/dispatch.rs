@@ -11,6 +11,7 @@ use tonic::{Request, Status};
 
 use super::audit::{Audit, Change};
 use super::forward::{Timeout, forward};
+use super::source::Source;
 use super::touched::Touched;
 use super::{AdminError, AdminHandle, Role};
 
@@ -58,6 +59,9 @@ pub(super) enum Does {
     Changes,
     /// A change that adds messages to a destination.
     Sends,
+    /// Like `Sends`, for messages that the broker already holds. On a broker whose clients need no login, a local caller
+    /// needs none either, so that it can undo its own purge.
+    Replays,
 }
 
 /// The node that answers a call with the request `Q`.
@@ -101,14 +105,19 @@ fn admit(
     action: &'static str,
     object: String,
 ) -> Result<Change, AdminError> {
-    if let (Does::Reads | Does::Sends, Some(source)) = (does, admin.caller.anonymous) {
+    let needs_login = |source: &Source| match does {
+        Does::Views | Does::Changes => false,
+        Does::Reads | Does::Sends => true,
+        Does::Replays => !source.is_local || admin.authenticator().has_users(),
+    };
+    if let Some(source) = admin.caller.anonymous.filter(needs_login) {
         let reason = admin.shared.guard.refuse_anonymous(source);
         return Err(AdminError::Unauthenticated(reason));
     }
     if let Some(role) = role {
         admin.require(role, action, &object)?;
     }
-    if matches!(does, Does::Changes | Does::Sends) {
+    if matches!(does, Does::Changes | Does::Sends | Does::Replays) {
         admin.require_genuine(action, &object)?;
     }
     Ok(admin.change(action, object))
