@@ -156,6 +156,12 @@ impl Authenticator {
         self.sources.borrow().0.config.is_required()
     }
 
+    /// Whether a client without credentials is admitted.
+    pub(crate) fn admits_anonymous(&self) -> bool {
+        let config = &self.sources.borrow().0.config;
+        config.anonymous || !config.is_required()
+    }
+
     pub(crate) fn throttle(&self) -> &Throttle {
         &self.throttle
     }

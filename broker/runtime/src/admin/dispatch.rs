@@ -108,7 +108,7 @@ fn admit(
     let needs_login = |source: &Source| match does {
         Does::Views | Does::Changes => false,
         Does::Reads | Does::Sends => true,
-        Does::Replays => !source.is_local || admin.authenticator().has_users(),
+        Does::Replays => !(source.is_local && admin.authenticator().admits_anonymous()),
     };
     if let Some(source) = admin.caller.anonymous.filter(needs_login) {
         let reason = admin.shared.guard.refuse_anonymous(source);
