@@ -184,7 +184,7 @@ impl Session {
         self.speaker()?.laborious(effect)
     }
 
-    /// How [`Body::converted`] is to make the body of a [laborious](Self::laborious) effect.
+    /// How [`Body::within`] is to make the body of a [laborious](Self::laborious) effect.
     pub fn conversion(&self, effect: &Effect) -> Option<Conversion> {
         self.speaker()?.conversion(effect)
     }

@@ -66,7 +66,7 @@ impl Default for Limits {
     }
 }
 
-/// The node's condition at a call of [`Stream::poll`].
+/// The node's condition at a call of `Stream::poll`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Turn {
     pub monotonic_ms: u64,
@@ -87,11 +87,11 @@ pub(crate) struct LogState<'a> {
 
 #[derive(Debug, Clone, PartialEq)]
 pub enum Effect {
-    /// Answered by [`Stream::proposal_committed`], in order.
+    /// Answered by `Stream::proposal_committed`, in order.
     Propose(Bytes),
-    /// Must see every committed entry. Answered by [`Stream::loaded`].
+    /// Must see every committed entry. Answered by `Stream::loaded`.
     Load(LoadRequest),
-    /// Answered by [`Stream::log_read`].
+    /// Answered by `Stream::log_read`.
     ReadLog {
         after: Sequence,
         bytes_max: usize,
@@ -138,7 +138,7 @@ enum Side {
     Follower,
 }
 
-/// One master's end of the copy. Inputs are only recorded: all effects come from [`Stream::poll`].
+/// One master's end of the copy. Inputs are only recorded: all effects come from `Stream::poll`.
 ///
 /// A change of role takes effect at once and disconnects. The caller proposes the returned operations before any later
 /// effect, and reconnects only after they are committed.

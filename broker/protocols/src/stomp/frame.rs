@@ -121,7 +121,7 @@ pub struct Frame {
     /// Where each name and each value ends in `text`; each begins where the
     /// one before ends. Invariant: rising, on character boundaries.
     ends: Vec<(usize, usize)>,
-    /// Empty unless [`Verb::has_body`].
+    /// Empty unless `Verb::has_body`.
     pub body: Bytes,
 }
 

@@ -46,7 +46,7 @@ impl Subscription {
         self
     }
 
-    /// Prefetches nothing. The consumer asks for each message with [`pull`](crate::Consumer::pull).
+    /// Prefetches nothing. The consumer asks for each message.
     #[doc(hidden)]
     pub fn on_demand(mut self) -> Self {
         (self.0.credit, self.0.has_usual_credit) = (0, false);

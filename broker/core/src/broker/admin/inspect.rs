@@ -38,7 +38,7 @@ impl Broker {
         Ok(self.details_of(target, status))
     }
 
-    /// Like [`Self::destinations_after`], with the details of each.
+    /// Like `destinations_after`, with the details of each.
     pub fn destination_details_after(
         &self,
         last: Option<&DestinationStatus>,
