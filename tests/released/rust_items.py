@@ -120,7 +120,10 @@ class Crates:
             yield from self.members(crate, fields if isinstance(fields, list) else fields["fields"], path)
         if kind in ("struct", "enum"):
             yield from self.members(crate, inner.get("variants", []), path)
-            for block in (crate["index"][str(number)]["inner"]["impl"] for number in inner["impls"]):
+            for implementation in (crate["index"][str(number)] for number in inner["impls"]):
+                if is_hidden(implementation):
+                    continue
+                block = implementation["inner"]["impl"]
                 if not block["trait"]:
                     yield from self.members(crate, block["items"], path, item["name"])
                 elif is_promised(block):
