@@ -1,7 +1,7 @@
 """A failover client over stomp.py: what `failover:(…)` means to a user of that library.
 
 stomp.py finds the host that accepts connections; this adds what it leaves to its user: connecting again
-after the master died, sending again what has no receipt yet (under the same message-id, so that the broker
+after the master died, sending again what has no receipt yet (under the same _AMQ_DUPL_ID, so that the broker
 stores it once), and giving up after a deadline.
 """
 
@@ -180,7 +180,7 @@ class Producer:
             self.transmit(message_id, body)
 
     def transmit(self, message_id: str, body: bytes) -> None:
-        headers = {"message-id": message_id, "persistent": "true", "receipt": message_id}
+        headers = {"_AMQ_DUPL_ID": message_id, "persistent": "true", "receipt": message_id}
         try:
             self.connection.send(self.destination, body, headers=headers)
         except (stomp.exception.StompException, OSError, AttributeError):

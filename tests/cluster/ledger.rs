@@ -61,7 +61,7 @@ impl Shared {
 fn send(client: &mut Client, body: &str, more: &[(&str, &str)]) {
     let id = body.replace(' ', "-");
     let mut headers = vec![("destination", QUEUE), ("persistent", "true")];
-    headers.push(("message-id", &id));
+    headers.push(("_AMQ_DUPL_ID", &id));
     headers.extend_from_slice(more);
     client.write("SEND", &headers, body);
 }
@@ -75,7 +75,7 @@ fn send_singly(shared: &Shared) -> u64 {
         let headers = [
             ("destination", QUEUE),
             ("persistent", "true"),
-            ("message-id", &id),
+            ("_AMQ_DUPL_ID", &id),
         ];
         shared.persist(&mut client, |client| client.ask("SEND", &headers, &body));
         shared.acknowledged.fetch_add(1, Ordering::Relaxed);

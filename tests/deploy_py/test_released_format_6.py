@@ -147,11 +147,10 @@ def test_cron_expression_in_the_dialect_of_activemq(broker, part):
 
 
 def test_message_id_with_its_content(broker, part):
-    """w: a known id is a duplicate only with known content."""
+    """w: another message with a known id gets a new one."""
     destination = f"/queue/{part}.reused-id"
     with broker.connect() as client:
-        for body in ("third", "second", "first"):
-            client.send(destination, body, {"message-id": "reused"})
+        client.send(destination, "third", {"message-id": "reused"})
     messages = stored(broker, destination)
     assert texts(messages) == ["first", "second", "third"]
     assert [message.headers.get("original-message-id") for message in messages] == [None, "reused", "reused"]

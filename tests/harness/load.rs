@@ -146,7 +146,7 @@ impl Producer {
         let headers = [
             ("destination", self.queue.as_str()),
             ("persistent", "true"),
-            ("message-id", &id),
+            ("_AMQ_DUPL_ID", &id),
             ("receipt", &number),
         ];
         client.write("SEND", &headers, &format!("message {number}"));

@@ -240,7 +240,7 @@ def refused(site):
 
 def duplicate(site):
     for _ in range(2):
-        site.send("/queue/repeated", "kept", message_id="1")
+        site.send("/queue/repeated", "kept", duplicate_key="1")
     return site.drain("/queue/repeated")
 
 
@@ -254,13 +254,22 @@ AS_IN_ACTIVEMQ = [
     rolled_back,
     durable_deleted,
 ]
-ON_REQUEST = [slow_subscriber, purged, queue_deleted, schedule_removed, session_ended, unmatched, unwanted, too_large]
+ON_REQUEST = [
+    slow_subscriber,
+    purged,
+    queue_deleted,
+    schedule_removed,
+    session_ended,
+    unmatched,
+    unwanted,
+    too_large,
+    duplicate,
+]
 NOT_DISCARDS = {"acknowledged", "forwarded", "moved", "dead_lettered"}
 # The rows of the differences page for defaults that discard where ActiveMQ does not.
 DIFFERENCES = {
     producer_gone: "A send that flow control blocks when its connection ends",
     refused: "A send to a wildcard",
-    duplicate: "STOMP SEND repeated with the same `message-id`",
     expired: "A persistent message that expires for a non-durable subscriber",
     rejected: "A non-persistent message that an AMQP or STOMP consumer keeps rolling back",
 }

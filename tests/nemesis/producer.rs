@@ -1,4 +1,4 @@
-//! A producer that sends again, with the same message-id, what was not acknowledged.
+//! A producer that sends again, with the same `_AMQ_DUPL_ID`, what was not acknowledged.
 
 use std::collections::VecDeque;
 use std::io;
@@ -158,7 +158,7 @@ impl Producer {
         let mut headers = vec![
             ("destination", self.queue),
             ("persistent", "true"),
-            ("message-id", &id),
+            ("_AMQ_DUPL_ID", &id),
         ];
         headers.extend_from_slice(more);
         let words = format!("{lane} {number} ");

@@ -251,14 +251,26 @@ def test_replay_waits_for_the_last_local_consumer_to_leave(network, queue):
     assert consumer.bodies(5) == numbered(5)
 
 
+def test_a_message_without_a_delivery_mode_is_stored_beyond_the_bridge(network, queue):
+    a, b = start_chain(network, "ab")
+    remote, sender = b.consumer(queue, ack="client"), a.client()
+    sender.with_receipt(sender.connection.send, queue, b"kept")
+    sender.close()
+    assert "persistent" not in remote.take(1)[0].headers
+    a.counts(b, unconfirmed=0)
+    b.kill()
+    b.start()
+    assert b.consumer(queue).bodies(1) == [b"kept"]
+
+
 def test_a_replayed_message_does_not_hide_a_producer_that_resends(network, queue):
     a, b = start_chain(network, "ab", REPLAY, duplex=True)
     remote = b.consumer(queue, ack="client")
-    a.send(queue, [b"once"], message_id="order-1")
+    a.send(queue, [b"once"], duplicate_key="order-1")
     remote.take(1)
     leave(remote)
     consumer = a.consumer(queue)
     assert consumer.bodies(1) == [b"once"]
-    a.send(queue, [b"once"], message_id="order-1")
+    a.send(queue, [b"once"], duplicate_key="order-1")
     settle(a, b)
     assert remaining(consumer, a, queue) == []

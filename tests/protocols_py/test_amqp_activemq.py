@@ -44,14 +44,14 @@ def test_a_delayed_message_keeps_its_id_and_its_time_to_live(client, name):
     assert message.expiry_time > times["expiry_time"]
 
 
-@pytest.mark.parametrize(("mode", "expiry"), [("native", 1000), ("activemq", 0)])
-def test_the_expiry_of_a_dead_letter(brokers, name, mode, expiry):
+@pytest.mark.parametrize("mode", ["native", "activemq"])
+def test_a_dead_letter_loses_its_expiry_time(brokers, name, mode):
     with Amqp(brokers[mode].amqp_url) as client:
         client.send(name, "a", expiry_time=1000, properties={"test": name})
         assert client.receiver(name).drain() == []
         [letter] = client.receiver("ActiveMQ.DLQ", Selector(f"test = '{name}'")).take()
         letter.settle()
-        assert letter.message.expiry_time == expiry
+        assert letter.message.expiry_time == 0
         assert letter.message.annotations[symbol("x-opt-originalExpiration")] == 1_000_000
 
 

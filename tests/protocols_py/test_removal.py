@@ -18,7 +18,7 @@ def test_every_interface_counts_the_reasons(start_broker):
         for fate in ("done", "done", "failed", "moved", "purged"):
             client.send("/queue/jobs", fate, fate=fate)
         for _ in range(2):
-            client.send("/queue/jobs", "again", message_id="one")
+            client.send("/queue/jobs", "again", duplicate_key="one")
         client.send("/queue/jobs", "old", persistent="false", expires="1")
         client.subscribe("/queue/jobs", "client-individual", selector="fate IN ('done', 'failed')")
         *done, failed = client.take(3)

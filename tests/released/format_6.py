@@ -96,8 +96,8 @@ def record(broker: Broker, part: str) -> None:
     run_java("RecordStaged.java", broker, part, str(STAGED_SENDS), str(STAGED_PADDING), *STAGED_BRANCHES)
     with broker.connect() as client:
         client.send(f"/queue/{part}.cron", f"{part} extended cron", {"AMQ_SCHEDULED_CRON": "0 6 1 7 ?"})
-        for body in ("first", "second"):
-            client.send(f"/queue/{part}.reused-id", body, {"message-id": "reused"})
+        for body, header in (("first", "_AMQ_DUPL_ID"), ("second", "message-id")):
+            client.send(f"/queue/{part}.reused-id", body, {header: "reused"})
         # The id is random, so the fixture carries the value that the test expects.
         client.send(f"/queue/{part}.broker-id", broker_id(broker))
 

@@ -122,7 +122,7 @@ def record_duplicate_keys(broker: Broker, part: str) -> None:
                 client.send("/queue/filler", "", {"_AMQ_DUPL_ID": str(number), "transaction": "filler"})
             client.request("COMMIT", {"transaction": "filler"})
             broker.cli("queue", "purge", "filler")
-        client.send(f"/queue/{part}.duplicates", "newer", {"message-id": "newer"})
+        client.send(f"/queue/{part}.duplicates", "newer", {"_AMQ_DUPL_ID": "newer"})
 
 
 def record_jms(broker: Broker, part: str) -> None:

@@ -165,16 +165,16 @@ def test_scheduled_jobs(broker, part):
         assert scheduled_jobs(client) == jobs
 
 
-def test_duplicate_keys(broker, part, request):
-    """w, W: in the table part, the older key is only in a page."""
-    # Release 0.1.0 stores a message id without the content, so the id matches any body.
-    resent = "newer again" if request.node.callspec.params["broker"] == "0.1.0" else "newer"
+def test_duplicate_keys(broker, part):
+    """w, W: in the table part, the older key is only in a page. A known message id is replaced."""
     destination = f"/queue/{part}.duplicates"
     with broker.connect() as client:
         client.send(destination, "older again", {"_AMQ_DUPL_ID": "older"})
-        client.send(destination, resent, {"message-id": "newer"})
+        client.send(destination, "newer again", {"message-id": "newer"})
         client.send(destination, "unseen", {"_AMQ_DUPL_ID": "unseen"})
-    assert texts(stored(broker, destination)) == ["older", "newer", "unseen"]
+    messages = stored(broker, destination)
+    assert texts(messages) == ["older", "newer", "newer again", "unseen"]
+    assert messages[2].headers["original-message-id"] == "newer"
 
 
 @pytest.mark.parametrize(

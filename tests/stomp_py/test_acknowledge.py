@@ -101,10 +101,10 @@ def test_two_consumers_share_a_queue(client, queue):
     assert sorted(taken) == [b"m1", b"m2"]
 
 
-def test_a_send_again_with_the_same_message_id_is_stored_once(client, queue):
+def test_a_send_again_with_the_same_key_is_stored_once(client, queue):
     one = client()
     for _ in range(3):
-        one.send(queue, b"once", message_id="the-same")
+        one.send(queue, b"once", duplicate_key="the-same")
     assert [frame.body for frame in left_in(client, queue, 1)] == [b"once"]
 
 

@@ -143,19 +143,11 @@ def test_different_messages_with_one_id_all_arrive(connect: Connect, queue: str)
     assert first.headers["message-id"] != second.headers["message-id"]
 
 
-@pytest.mark.parametrize("kind", [DEFAULT])
-def test_large_bodies_with_one_id_are_compared_too(connect: Connect, queue: str) -> None:
-    first, second = (start + b"." * (3 << 20) for start in (b"a", b"b"))
-    for body in (first, second, first):
-        connect().send(queue, body, message_id="1")
-    assert [body[:1] for body in remaining(connect, queue)] == [b"a", b"b"]
-
-
 @in_every_mode
-def test_a_resend_is_stored_once_by_default_only(kind: str, connect: Connect, queue: str) -> None:
+def test_equal_messages_with_one_id_all_arrive(connect: Connect, queue: str) -> None:
     for _ in range(2):
         connect().send(queue, b"a", message_id="1")
-    assert remaining(connect, queue) == [b"a"] * (1 if kind == DEFAULT else 2)
+    assert remaining(connect, queue) == [b"a", b"a"]
 
 
 @pytest.mark.parametrize("kind", [DEFAULT, COMPATIBLE])

@@ -128,10 +128,9 @@ def test_a_replica_that_dies_is_not_noticed(cluster, client, queue):
     cluster.complete()
 
 
-@pytest.mark.parametrize("header", ["message-id", "_AMQ_DUPL_ID"])
-def test_a_send_that_is_repeated_after_it_is_stored_once(cluster, client, queue, header):
+def test_a_send_that_is_repeated_after_it_is_stored_once(cluster, client, queue):
     def send(one, body):
-        headers = {"persistent": "true", header: queue}
+        headers = {"persistent": "true", "_AMQ_DUPL_ID": queue}
         one.with_receipt(lambda receipt: one.connection.send(queue, body, headers={"receipt": receipt, **headers}))
 
     send(client(), b"once")

@@ -69,11 +69,11 @@ def test_a_consumer_that_pauses_inside_a_large_body_gets_it_intact_and_its_recei
         assert next(line for line in stream if line != b"\n") == b"RECEIPT\n"
 
 
-def test_a_resend_is_stored_once_and_another_body_with_the_same_id_is_kept(client, queue):
+def test_a_resend_is_stored_once_and_a_body_with_another_key_is_kept(client, queue):
     first, second = (b"x" * MIB + end for end in (b"1", b"2"))
     producer = client()
     for body in (first, first, second, b"end"):
-        producer.send(queue, body, message_id="same")
+        producer.send(queue, body, message_id="same", duplicate_key=body[-1:].decode())
     producer.subscribe(queue)
     assert [body[-3:] for body in producer.bodies(3)] == [b"xx1", b"xx2", b"end"]
 

@@ -28,8 +28,8 @@ impl Compatibility {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Difference {
-    /// STOMP SEND repeated with the same `message-id` and content
-    StompRepeatedSend,
+    /// `message-id` in a STOMP SEND
+    StompMessageId,
     /// UNSUBSCRIBE with `activemq.subscriptionName` while that subscription is active
     StompActiveUnsubscribe,
     /// `JMSXUserID` set by a STOMP sender, without authentication
@@ -100,8 +100,6 @@ pub enum Difference {
     AmqpDefaultOutcome,
     /// An unknown `consumer.` option in an AMQP address
     AmqpUnknownOption,
-    /// An AMQP message with `absolute-expiry-time` becomes a dead letter
-    AmqpExpiry,
     /// An AMQP consumer keeps failing or rolling back a message
     AmqpRedeliveryLimit,
     /// An AMQP connection without `sole-connection-for-container` uses the container id of one with it

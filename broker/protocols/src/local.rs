@@ -36,6 +36,8 @@ pub struct Parts {
     pub destination: String,
     /// Whether the message is stored. The default is `true`, as in JMS.
     pub persistent: bool,
+    /// The sender chose no delivery mode, so consumers see the stored message as non-persistent.
+    pub implicitly_persistent: bool,
     /// From 0 to 9; a larger number counts as 9. The default is 4.
     pub priority: u8,
     /// Milliseconds since the Unix epoch, or 0 for never.
@@ -67,6 +69,7 @@ impl Default for Parts {
         Self {
             destination: String::new(),
             persistent: true,
+            implicitly_persistent: false,
             priority: PRIORITY_DEFAULT,
             expires_ms: 0,
             timestamp_ms: 0,
@@ -172,6 +175,7 @@ pub fn build_in(
         expires_ms: parts.expires_ms,
         priority: parts.priority.min(PRIORITY_MAX).into(),
         persistent: parts.persistent,
+        implicitly_persistent: parts.implicitly_persistent,
         format: Format::Openwire.into(),
         headers,
         properties,
@@ -249,6 +253,7 @@ pub fn read_within(
     Ok(Parts {
         destination: message.destination.clone(),
         persistent: message.persistent,
+        implicitly_persistent: message.implicitly_persistent,
         priority: priority.min(PRIORITY_MAX),
         expires_ms: message.expires_ms,
         timestamp_ms: message.timestamp_ms,

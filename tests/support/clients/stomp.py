@@ -85,8 +85,9 @@ class Client:
         self.until(lambda: receipt in self.inbox.receipts, f"receipt {receipt}")
 
     def send(self, destination, body, **headers):
-        """Returns once the broker has said that the message is safe."""
-        headers = {name.replace("_", "-"): value for name, value in headers.items()}
+        """Returns once the broker has said that the message is safe. `duplicate_key` sets `_AMQ_DUPL_ID`."""
+        key = {"_AMQ_DUPL_ID": headers.pop("duplicate_key")} if "duplicate_key" in headers else {}
+        headers = key | {name.replace("_", "-"): value for name, value in headers.items()}
         receipt = f"r-{next(self.numbers)}"
         self.connection.send(destination, body, headers={"persistent": "true", "receipt": receipt, **headers})
         self.until(lambda: receipt in self.inbox.receipts, f"receipt {receipt}")

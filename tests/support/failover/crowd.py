@@ -27,7 +27,7 @@ class Client:
                 writer.write(f"{head}\n\n{body}\0".encode())
 
         def send() -> None:
-            write(f"SEND\n{destination}\npersistent:true\nmessage-id:{self.user}-{self.number}", self.number)
+            write(f"SEND\n{destination}\npersistent:true\n_AMQ_DUPL_ID:{self.user}-{self.number}", self.number)
 
         destination, partial = f"destination:/queue/echo.{self.user}", ""
         write(f"CONNECT\naccept-version:1.2\nheart-beat:0,3000\nlogin:{self.user}\npasscode:{self.user}-secret")

@@ -88,7 +88,7 @@ class Stomp:
         self.client.subscribe(self.queue, "1", "client-individual")
 
     def send(self, body: str) -> None:
-        self.client.send(self.queue, body, headers={"persistent": "true", "message-id": f"{self.user}-{body}"})
+        self.client.send(self.queue, body, headers={"persistent": "true", "_AMQ_DUPL_ID": f"{self.user}-{body}"})
 
     def receive(self) -> str:
         if not (frame := self.inbox.get()):

@@ -42,7 +42,7 @@ class Worker:
 
 
 class Sender:
-    """Sends numbered messages. A resend keeps its `message-id`, so the sender's own broker stores it once.
+    """Sends numbered messages. A resend keeps its `_AMQ_DUPL_ID`, so the sender's own broker stores it once.
 
     With a `receiver`, it stays at most `LEAD_MAX` messages ahead of it.
     """

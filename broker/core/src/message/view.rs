@@ -114,6 +114,12 @@ impl<'a> MessageView<'a> {
         self.format
     }
 
+    /// Whether the sender or a policy asked for persistence. This is the delivery mode that consumers see.
+    #[inline]
+    pub fn is_declared_persistent(self) -> bool {
+        self.message.persistent && !self.message.implicitly_persistent
+    }
+
     /// The value of any header, whether it holds a JMS header field or a property.
     #[inline]
     pub fn header(self, name: &str) -> Option<&'a str> {

@@ -32,7 +32,7 @@ impl Forward {
 /// Whether the messages sent to a destination are persistent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeliveryMode {
-    /// The producer decides.
+    /// The producer decides. A message is stored unless its producer asks for less.
     Producer,
     /// All are persistent.
     Persistent,
@@ -42,10 +42,9 @@ pub enum DeliveryMode {
 
 impl DeliveryMode {
     pub(crate) fn apply(self, message: &mut Message) {
-        match self {
-            Self::Producer => {}
-            Self::Persistent => message.persistent = true,
-            Self::NonPersistent => message.persistent = false,
+        if self != Self::Producer {
+            message.persistent = self == Self::Persistent;
+            message.implicitly_persistent = false;
         }
     }
 }

@@ -154,7 +154,9 @@ fn header_value(message: &Message, redelivery: Redelivery, header: JmsHeader) ->
     match header {
         JmsHeader::Destination => Value::Other,
         JmsHeader::ReplyTo => view.reply_to().map_or(Value::Null, |_| Value::Other),
-        JmsHeader::DeliveryMode if message.persistent => Value::Str("PERSISTENT"),
+        JmsHeader::DeliveryMode if MessageView::new(message).is_declared_persistent() => {
+            Value::Str("PERSISTENT")
+        }
         JmsHeader::DeliveryMode => Value::Str("NON_PERSISTENT"),
         JmsHeader::Priority => Value::Long(message.priority.into()),
         JmsHeader::MessageId => text(Some(&*message.id).filter(|id| !id.is_empty())),

@@ -86,7 +86,6 @@ fn to_amqp(message: &Message) -> BytesMut {
     };
     let mut out = BytesMut::new();
     let options = amqp::Options {
-        compatibility: Compatibility::ActiveMq,
         limit: InflateLimit::DEFAULT,
         is_browser: true,
     };

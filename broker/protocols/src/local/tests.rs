@@ -118,6 +118,7 @@ prop_compose! {
     ) -> Parts {
         let [correlation_id, reply_to, jms_type, group_id, original_destination] = fields;
         Parts {
+            implicitly_persistent: false,
             destination: "/topic/a".to_owned(),
             persistent, priority, expires_ms, timestamp_ms, id, correlation_id, reply_to, jms_type,
             group_id, group_sequence, original_destination, properties, body,

@@ -89,7 +89,7 @@ impl Encode for DispatchAs<'_> {
 ///
 /// The numbers of a transfer travel in `arrival`, `brokerInTime` and `brokerOutTime`, which a receiving
 /// broker would otherwise ignore or overwrite. The served consumer queues travel in `cluster`, and the send id
-/// as the producer and sequence of the message id.
+/// as the producer and sequence of the message id. `droppable` marks an implicitly persistent message.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Forward<'a> {
     pub(super) base: BaseCommand,
@@ -369,7 +369,8 @@ impl Encode for Stored<'_> {
         writer.text(view.group_id());
         writer.int(group_sequence.unwrap_or(0));
         writer.text(view.correlation_id());
-        writer.bool(message.persistent);
+        // Another broker must store whatever this one stores.
+        writer.bool(view.is_declared_persistent() || message.persistent && self.forward.is_some());
         writer.long(message.expires_ms.cast_signed());
         writer.byte(message.priority.try_into().unwrap_or(i8::MAX));
         writer.nested(self.reply_to.as_ref());
@@ -404,7 +405,8 @@ impl Stored<'_> {
         writer.text(self.view.user_id());
         writer.bool(self.is_native());
         if writer.speaks(2, u8::MAX) {
-            writer.bool(false);
+            let is_for_replicamq = self.forward.is_some_and(|it| it.numbers.is_some());
+            writer.bool(is_for_replicamq && self.message.implicitly_persistent);
         }
         if writer.speaks(3, u8::MAX) {
             let served = self.forward.and_then(Forward::served_queues);

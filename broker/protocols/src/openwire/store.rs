@@ -104,6 +104,7 @@ impl Message {
             expires_ms: self.expiration.try_into().unwrap_or(0),
             priority: self.priority.clamp(0, PRIORITY_MAX).unsigned_abs().into(),
             persistent: self.persistent,
+            implicitly_persistent: false,
             format: Format::Openwire.into(),
             headers: headers(&mut self),
             body: self.content.unwrap_or_default(),

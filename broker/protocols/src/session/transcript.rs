@@ -125,7 +125,7 @@ fn show_send(send: &Send) -> String {
     if !message.id.is_empty() {
         write!(text, " id={}", message.id).unwrap();
     }
-    if message.persistent {
+    if replicamq_core::MessageView::new(message).is_declared_persistent() {
         text.push_str(" persistent");
     }
     if message.priority != 4 {

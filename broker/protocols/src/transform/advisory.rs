@@ -2,6 +2,7 @@
 //!
 //! Only the fields that this broker knows are written.
 
+use replicamq_core::MessageView;
 use replicamq_proto::store::v1::{BodyType, Message};
 
 use super::render::{json_escaped, xml_escaped};
@@ -122,7 +123,10 @@ fn about_message(message: &Message) -> Field {
         Some(literal("timestamp", &message.timestamp_ms)),
         Some(literal("brokerInTime", &message.broker_in_ms)),
         text("correlationId", header(message, "correlation-id")),
-        Some(literal("persistent", &message.persistent)),
+        Some(literal(
+            "persistent",
+            &MessageView::new(message).is_declared_persistent(),
+        )),
         text("type", header(message, "type")),
         Some(literal("priority", &message.priority)),
         text("groupID", header(message, "JMSXGroupID")),

@@ -26,7 +26,7 @@ const UNSENT_BYTES_MAX: usize = 256 << 10;
 ///
 /// A send is complete when the broker's receipt arrives. In a cluster, the message is then on disk on a majority of the
 /// nodes. If the master fails, messages without a receipt are resent to the new master, which discards duplicates by
-/// their message-id.
+/// their `_AMQ_DUPL_ID` header.
 #[derive(Debug, Args)]
 #[expect(
     clippy::struct_excessive_bools,
@@ -339,16 +339,20 @@ impl Sender<'_> {
 
     fn frame(&mut self, body: Bytes) -> Frame {
         let mut frame = Frame::new(Verb::Send).with("destination", &self.args.destination);
-        if self.args.persistent {
-            frame.push("persistent", "true");
-        }
-        let has_header = |wanted| self.args.headers.iter().any(|(name, _)| name == wanted);
-        if !has_header("message-id") {
-            let id = self.ids.next();
-            frame.push("message-id", &id);
-            // A broker with ActiveMQ compatibility detects a resend only by this header.
-            if !has_header("_AMQ_DUPL_ID") {
-                frame.push("_AMQ_DUPL_ID", &id);
+        let has_header = |wanted: &str| self.args.headers.iter().any(|(name, _)| name == wanted);
+        let id = self.ids.next();
+        let persistent = if self.args.persistent {
+            "true"
+        } else {
+            "false"
+        };
+        for (name, value) in [
+            ("persistent", persistent),
+            ("message-id", &id),
+            ("_AMQ_DUPL_ID", &id),
+        ] {
+            if !has_header(name) {
+                frame.push(name, value);
             }
         }
         for (name, value) in &self.args.headers {

@@ -1,7 +1,7 @@
 //! A conversation that outlives its connections.
 //!
 //! What must arrive is kept until its receipt has come, and is sent again after a
-//! failover: in the same order and with the same `message-id`, by which the broker stores
+//! failover: in the same order and with the same `_AMQ_DUPL_ID`, by which the broker stores
 //! it once. Subscriptions are made again. Acknowledgements are not: their deliveries
 //! went back with the old connection and come again, marked as redelivered.
 

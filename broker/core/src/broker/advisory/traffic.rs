@@ -4,6 +4,7 @@ use replicamq_proto::store::v1::Message;
 
 use super::Fate;
 use crate::broker::Broker;
+use crate::message::view::MessageView;
 use crate::policy::advisories::Optional;
 use crate::selector::wants;
 use crate::state::connection::{Connection, Source, Subscription};
@@ -29,7 +30,7 @@ impl Broker {
             self.tell_message(Fate::Delivered, source, message);
         }
         if enabled.lists(Optional::NoConsumer)
-            && !message.persistent
+            && !MessageView::new(message).is_declared_persistent()
             && !self.has_receiver(target, from, message)
         {
             self.tell_message(Fate::NoConsumer, source, message);

@@ -267,6 +267,8 @@ impl Broker {
             && topic.unstored_bytes + encoded_bytes > self.limits.volatile_queue_bytes_max;
         let is_stored = is_much || self.is_for_store(key, &message, encoded_bytes);
         let is_awaited = is_stored && message.persistent;
+        // Plain subscribers wait for the commit only if the sender asked for persistence.
+        let is_withheld = is_awaited && !message.implicitly_persistent;
         let topic = &mut self.topics[key];
         topic.enqueued += 1;
         let bytes = stored_cost(&message, encoded_bytes);
@@ -281,14 +283,14 @@ impl Broker {
             message: Arc::new(message),
             encoded_bytes,
             is_stored,
-            batch: if is_awaited { self.outbox.number() } else { 0 },
+            batch: if is_withheld { self.outbox.number() } else { 0 },
             is_heard: false,
             is_imported: false,
         };
         // Nothing overtakes a message that waits for its commit.
         let last = topic.uncommitted.back();
         let last_batch = last.map(|(batch, _)| *batch);
-        if !is_awaited && last.is_none_or(|(_, last)| last.is_heard) {
+        if !is_withheld && last.is_none_or(|(_, last)| last.is_heard) {
             self.tell_listeners(key, &publication, effects);
             publication.is_heard = true;
         }

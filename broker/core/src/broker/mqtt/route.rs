@@ -54,13 +54,14 @@ impl SessionCopy {
     }
 }
 
-/// The highest QoS at which a message is delivered. QoS 2 needs a stored message.
+/// The highest QoS at which a message is delivered. QoS 2 needs a message that is declared persistent.
 pub(super) fn qos_of(message: &Message) -> u32 {
-    let highest = if message.persistent { 2 } else { 1 };
+    let view = MessageView::new(message);
+    let highest = if view.is_declared_persistent() { 2 } else { 1 };
     if let Some(fields) = &message.mqtt {
         return fields.qos.min(highest);
     }
-    let chosen = match MessageView::new(message).property(QOS_PROPERTY) {
+    let chosen = match view.property(QOS_PROPERTY) {
         Some(Property::Header(text)) => text.trim().parse().ok(),
         Some(Property::Typed(Primitive::Text(text))) => text.read().trim().parse().ok(),
         Some(Property::Typed(Primitive::Byte(number))) => number.try_into().ok(),

@@ -131,10 +131,7 @@ impl Broker {
         cause: &Cause,
     ) -> (Removal, Safe) {
         let policy = self.source_policy(source, message);
-        let is_temporary_topic =
-            matches!(source, Source::Topic(_)) && is_temporary(&message.destination);
-        let is_lasting = message.persistent && !is_temporary_topic;
-        let is_wanted = (is_lasting || policy.dead_letter_non_persistent)
+        let is_wanted = (is_lasting(source, message, cause) || policy.dead_letter_non_persistent)
             && match cause {
                 Cause::Expired => policy.dead_letter_expired,
                 Cause::Dropped => policy.dead_letter_dropped,
@@ -307,6 +304,19 @@ impl Broker {
     }
 }
 
+/// Whether a message can become a dead letter without `dead_letter_non_persistent`.
+fn is_lasting(source: Source, message: &Message, cause: &Cause) -> bool {
+    let is_copy = matches!(source, Source::Topic(_));
+    if MessageView::new(message).is_declared_persistent() {
+        return !(is_copy && is_temporary(&message.destination));
+    }
+    // Expired messages that nobody declared persistent, such as telemetry, would fill the dead-letter queue.
+    message.persistent
+        && !is_copy
+        && !is_temporary(&message.destination)
+        && !matches!(cause, Cause::Expired | Cause::Dropped)
+}
+
 /// A dead letter as it was before, if it tells where it was sent.
 pub(in crate::broker) fn revived(letter: &Message) -> Option<Message> {
     let mut message = letter.clone();
@@ -327,6 +337,7 @@ fn dead_letter(message: &Message, letters: &str, cause: &Cause) -> Message {
     letter.destination = format!("/queue/{letters}");
     letter.expires_ms = 0;
     letter.persistent = true;
+    letter.implicitly_persistent &= message.persistent;
     // It is a new message of this broker, which a remote consumer of the dead letters may get.
     letter.broker_path.clear();
     letter.was_delivered = false;

@@ -2,7 +2,7 @@
 //! and a duplicate key.
 
 use bytes::{BufMut, BytesMut};
-use replicamq_core::{Compatibility, Difference, MessageView};
+use replicamq_core::MessageView;
 use replicamq_proto::store::v1::Message;
 
 use super::SCHEDULING;
@@ -15,12 +15,7 @@ use crate::duplicate_key::{DUPLICATE_KEY, RECEIVED_KEY};
 const EXPIRY_FIELD: usize = 8;
 
 /// Appends the properties and application properties. A section that needs no change keeps its encoding.
-pub(super) fn put_bare_properties(
-    message: &Message,
-    sections: &Sections<'_>,
-    compatibility: Compatibility,
-    out: &mut BytesMut,
-) {
+pub(super) fn put_bare_properties(message: &Message, sections: &Sections<'_>, out: &mut BytesMut) {
     let view = MessageView::new(message);
     // The copies in a listing of the scheduler have a `scheduledTime`, and keep their schedule.
     let was_scheduled =
@@ -28,9 +23,7 @@ pub(super) fn put_bare_properties(
     let is_replayed = view.header(replicamq_core::history::REPLAY_OF).is_some();
     let id =
         (is_replayed || was_scheduled && is_repeated(sections)).then(|| Id::parse(&message.id));
-    let updates_expiry =
-        (was_scheduled || is_replayed || compatibility.selects(Difference::AmqpExpiry))
-            && has_outdated_expiry(message, sections);
+    let updates_expiry = has_outdated_expiry(message, sections);
     let [_, _, properties, application] = sections.leading;
     if id.is_some() || updates_expiry {
         put_fields(
@@ -62,6 +55,7 @@ fn is_repeated(sections: &Sections<'_>) -> bool {
     })
 }
 
+/// Client libraries discard a message whose expiry time has passed, even if it is a dead letter or was retried.
 fn has_outdated_expiry(message: &Message, sections: &Sections<'_>) -> bool {
     let mut fields = sections.properties;
     matches!(

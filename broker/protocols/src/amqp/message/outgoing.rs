@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use bytes::{BufMut, BytesMut};
 use replicamq_core::{
-    BodyKind, Compatibility, Content, Delivery, MessageView, Primitive, PrimitiveList,
-    PrimitiveMap, StoredFormat, header,
+    BodyKind, Content, Delivery, MessageView, Primitive, PrimitiveList, PrimitiveMap, StoredFormat,
+    header,
 };
 use replicamq_proto::store::v1::{BodyType, Message};
 
@@ -50,7 +50,6 @@ fn is_native(message: &Message) -> bool {
 /// The settings of a delivery that depend on its link.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Options {
-    pub(crate) compatibility: Compatibility,
     pub(crate) limit: InflateLimit,
     /// A browser consumes nothing, so it gets an error property in place of a body that cannot be converted.
     pub(crate) is_browser: bool,
@@ -72,7 +71,7 @@ pub(crate) fn encode(
         let mut transport = sections.header;
         let priority = transport.nth(1).and_then(|field| field.ok()?.integer());
         put_header(delivery, priority, unix_ms, out);
-        put_native(message, &sections, rendition, options.compatibility, out);
+        put_native(message, &sections, rendition, out);
         tail_bytes = sections.footer.len();
     } else {
         let body = match (prepared, rendition) {
@@ -105,9 +104,10 @@ fn put_header(delivery: &Delivery, sent_priority: Option<u8>, unix_ms: u64, out:
     let ttl_ms =
         (message.expires_ms > 0).then(|| message.expires_ms.saturating_sub(unix_ms).max(1));
     let count = delivery.redeliveries.max(delivery.redelivered.into());
+    let is_durable = MessageView::new(message).is_declared_persistent();
     Writer::new(out).composite(HEADER, |fields| {
         fields
-            .optional(message.persistent.then_some(true), Writer::bool)
+            .optional(is_durable.then_some(true), Writer::bool)
             .optional(priority, Writer::ubyte)
             .optional(ttl_ms.and_then(|ms| ms.try_into().ok()), Writer::uint)
             .null()
@@ -119,12 +119,11 @@ fn put_native(
     message: &Message,
     sections: &Sections<'_>,
     rendition: Option<Rendition>,
-    compatibility: Compatibility,
     out: &mut BytesMut,
 ) {
     out.reserve(message.envelope.len() + message.body.len());
     put_annotations(message, sections, out);
-    put_bare_properties(message, sections, compatibility, out);
+    put_bare_properties(message, sections, out);
     if let Some(payload) = sections.payload() {
         let length = rendition.map_or(message.body.len() as u64, |(_, length)| length);
         payload.put_head(length, out);

@@ -75,7 +75,6 @@ fn delivery(message: &Message) -> Delivery {
 }
 
 const OPTIONS: Options = Options {
-    compatibility: Compatibility::Native,
     limit: plain::InflateLimit::DEFAULT,
     is_browser: false,
 };

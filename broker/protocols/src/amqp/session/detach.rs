@@ -167,7 +167,7 @@ impl Session {
         self.handles -= handles.len();
         for link in handles.into_values() {
             // One link at a time, because the rollback of a coordinator reads the other links' default outcomes.
-            if is_orderly && self.client.settles_before_closing {
+            if is_orderly && self.client.is_qpid_jms {
                 self.release_prefetched(link);
             }
             self.remove_link(link);

@@ -39,8 +39,9 @@ pub(super) struct Client {
     idle_timeout_ms: u32,
     /// No other connection may have its container id.
     is_sole: bool,
-    /// Before it ends a session or the connection, it settles every message that its application has seen.
-    pub(super) settles_before_closing: bool,
+    /// Qpid JMS always has a delivery mode, and assigns a new message id to each send. Before it ends a session or
+    /// the connection, it settles every message that its application has seen.
+    pub(super) is_qpid_jms: bool,
     /// It has sent `close`, and only its blocked sends are left.
     pub(super) is_lingering: bool,
 }
@@ -67,7 +68,7 @@ impl Session {
             channel_max: open.channel_max.min(CHANNEL_MAX),
             idle_timeout_ms: open.idle_timeout_ms,
             is_sole: open.desired.contains(SOLE_CONNECTION),
-            settles_before_closing: open.product == Some(QPID_JMS),
+            is_qpid_jms: open.product == Some(QPID_JMS),
             is_lingering: false,
         };
         if self.user.is_none() {

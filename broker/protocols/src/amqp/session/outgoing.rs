@@ -106,7 +106,6 @@ impl Session {
             put_transfer(consumer, channel.next_delivery, delivery, write);
             let payload_at = write.len();
             let options = message::Options {
-                compatibility: self.config.compatibility,
                 limit: self.config.inflate_limit,
                 is_browser: consumer.is_browser,
             };

@@ -1,7 +1,7 @@
 //! Links on which the client sends: credit, and transfers that become sends.
 
 use bytes::{Bytes, BytesMut};
-use replicamq_core::{Command, TransactionId};
+use replicamq_core::{Command, IdKind, TransactionId};
 
 use super::answer::{Reply, Sent};
 use super::attach::Place;
@@ -379,6 +379,17 @@ impl Session {
             self.check_open(transaction)?;
         }
         send.transaction = sent.transaction;
+        let message = &mut send.message;
+        if self.client.is_qpid_jms {
+            // Its failover transport repeats a send that has no outcome, except in a transaction.
+            let may_repeat = !sent.is_settled && sent.transaction.is_none();
+            if may_repeat && send.duplicate_key.is_none() && !message.id.is_empty() {
+                (send.duplicate_key, send.id_kind) = (Some(message.id.clone()), IdKind::Key);
+            }
+        } else if !message.persistent && (!sent.is_settled || sent.transaction.is_some()) {
+            // The client awaits an outcome or a commit. Many libraries encode `durable = false` by default.
+            (message.persistent, message.implicitly_persistent) = (true, true);
+        }
         send.receipt = Some(self.owed.push(Answer::Sent(sent)));
         self.commands.push(Command::Send(Box::new(send)));
         Ok(())

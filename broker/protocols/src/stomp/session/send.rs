@@ -49,8 +49,7 @@ impl<'a> Known<'a> {
         match self.message_id {
             None => (key.unwrap_or_default(), key, IdKind::Assigned),
             Some(id) if self.is_forwarded || key == Some(id) => (id, key, IdKind::Assigned),
-            Some(id) if key.is_some() || self.timestamp.is_some() => (id, key, IdKind::Label),
-            Some(id) => (id, Some(id), IdKind::Key),
+            Some(id) => (id, key, IdKind::Label),
         }
     }
 
@@ -90,19 +89,21 @@ impl Session {
                 cure: "write destination:/queue/NAME or destination:/topic/NAME",
             });
         };
-        let (id, duplicate_key, id_kind) = if self.selects(Difference::StompRepeatedSend) {
+        let (id, duplicate_key, id_kind) = if self.selects(Difference::StompMessageId) {
             ("", known.duplicate_key, IdKind::Assigned)
         } else {
             known.identity()
         };
         let timestamp_ms = known.timestamp.and_then(|value| value.trim().parse().ok());
+        let persistent = self.strict_flag(Verb::Send, "persistent", known.persistent)?;
         let mut message = Message {
             id: id.to_owned(),
             destination: address(destination).into_owned(),
             timestamp_ms: timestamp_ms.unwrap_or_default(),
             expires_ms: expires_ms(known.expires)?,
             priority: priority(known.priority)?,
-            persistent: self.strict_flag(Verb::Send, "persistent", known.persistent)?,
+            persistent: persistent.unwrap_or(true),
+            implicitly_persistent: persistent.is_none(),
             format: Format::Stomp.into(),
             body_type: known.body_type()?.into(),
             headers,
@@ -125,15 +126,16 @@ impl Session {
         Ok(())
     }
 
-    /// A flag that loses messages if a typing error is read as `false`, which is what ActiveMQ does.
+    /// A flag whose typing errors are refused. With ActiveMQ's behaviour, an unknown value counts as absent.
     pub(super) fn strict_flag(
         &self,
         verb: Verb,
         name: &'static str,
         value: Option<&str>,
-    ) -> Result<bool, Fault> {
-        match boolean(verb, name, value.unwrap_or_default()) {
-            Err(_) if self.selects(Difference::StompUnknownValue) => Ok(false),
+    ) -> Result<Option<bool>, Fault> {
+        let value = value.filter(|value| !value.is_empty());
+        match value.map(|value| boolean(verb, name, value)).transpose() {
+            Err(_) if self.selects(Difference::StompUnknownValue) => Ok(None),
             parsed => parsed,
         }
     }

@@ -41,7 +41,8 @@ impl Session {
         let cure = "write destination:/queue/NAME or destination:/topic/NAME";
         let destination = &*address(required(frame, "destination", cure)?);
         let name = self.name(frame)?;
-        let browse = self.strict_flag(frame.verb, "browser", frame.header("browser"))?;
+        let browse =
+            self.strict_flag(frame.verb, "browser", frame.header("browser"))? == Some(true);
         let addresses = Address::parse_all(destination, usize::MAX).unwrap_or_default();
         let is_to = |kind| !addresses.is_empty() && addresses.iter().all(|one| one.kind == kind);
         let durable = self.durable(frame, is_to(DestinationKind::Queue));

@@ -407,7 +407,7 @@ impl Subscription {
         put_number_header(out, b"priority:", message.priority.into());
         // ActiveMQ's clients rely on it, and on 0 for never.
         put_number_header(out, b"expires:", message.expires_ms);
-        if message.persistent {
+        if MessageView::new(message).is_declared_persistent() {
             out.put_slice(b"persistent:true\n");
         }
         if delivery.redelivered {

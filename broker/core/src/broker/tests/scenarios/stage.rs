@@ -281,6 +281,7 @@ impl Stage {
             for option in options {
                 match option.split_once('=').unwrap_or((option, "")) {
                     ("non-persistent", "") => message.persistent = false,
+                    ("without-mode", "") => message.implicitly_persistent = true,
                     ("receipt", "") => is_awaited = true,
                     ("priority", priority) => message.priority = priority.parse().unwrap(),
                     ("key", key) => duplicate_key = Some(key.to_owned()),

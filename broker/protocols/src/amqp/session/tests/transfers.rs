@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use bytes::{Bytes, BytesMut};
-use replicamq_core::{CHUNK_BYTES, Conversion, Policies, Settings};
+use replicamq_core::{CHUNK_BYTES, Command, Conversion, Policies, Settings};
 
 use super::*;
 use crate::amqp::frame;
@@ -26,6 +26,61 @@ fn transfers(ids: std::ops::Range<u32>, settled: bool, body: &str) -> String {
         .unwrap();
         all
     })
+}
+
+/// A connection of this client library, with a sending link on handle 0.
+fn opened_by(product: &str, mut rig: Rig) -> Rig {
+    rig.send(HEADER);
+    rig.say(&format!(
+        "open[\"c\" _ _ _ _ _ _ _ _ {{:product \"{product}\"}}]\nbegin[_ 0 99 99]\n{SENDER}"
+    ));
+    rig
+}
+
+#[test]
+fn a_confirmed_message_is_stored_unless_qpid_jms_declines() {
+    const DECLARE: &str =
+        "attach[\"control\" 2 false _ _ source[] coordinator[]]\ntransfer[2 0 #0] value declare[]";
+    let (implicit, declared, volatile) = ((true, true), (true, false), (false, false));
+    for (product, fields, header, expected) in [
+        ("another", "false", "", implicit),
+        ("another", "false", "header[]", implicit),
+        ("another", "false", "header[false]", implicit),
+        ("another", "false", "header[true]", declared),
+        ("another", "true", "", volatile),
+        ("another", "true _ _ in-transaction[#3]", "", implicit),
+        ("QpidJMS", "false", "", volatile),
+        ("QpidJMS", "false", "header[true]", declared),
+    ] {
+        let mut rig = opened_by(product, rig());
+        rig.say(DECLARE);
+        rig.say(&format!("transfer[0 1 #0 0 {fields}] {header} value\"a\""));
+        let Some(Command::Send(send)) = rig.commands.pop() else {
+            panic!("{product} {fields} {header}: nothing was sent");
+        };
+        let mode = (send.message.persistent, send.message.implicitly_persistent);
+        assert_eq!(mode, expected, "{product} {fields} {header}");
+    }
+}
+
+#[test]
+fn only_a_resend_of_qpid_jms_is_a_duplicate() {
+    for (product, expected) in [
+        ("QpidJMS", &["a0", "b0", "a0"][..]),
+        ("another", &["a0", "a0", "b0", "a0"]),
+    ] {
+        let mut rig = rig();
+        for (id, body) in [("1", "a"), ("1", "a"), ("1", "b"), ("2", "a")] {
+            rig = opened_by(product, rig);
+            rig.expect(
+                &format!("transfer[0 0 #0] header[true] properties[\"{id}\"] value\"{body}\""),
+                &["disposition[*accepted[]]"],
+            );
+            rig.reconnect();
+        }
+        let mut rig = rig.begun(&[RECEIVER, "flow[0 99 0 9 1 0 9]"]);
+        assert_eq!(rig.bodies(), expected, "{product}");
+    }
 }
 
 /// Its queues take one message.

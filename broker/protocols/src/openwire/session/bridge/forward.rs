@@ -62,6 +62,7 @@ impl Session {
         let was_delivered = sent.redelivery_counter > 0;
         let destination = sent.destination.as_ref().map(Destination::exact_address);
         let is_native = numbers.is_some() && sent.received_by_df_bridge;
+        let implicitly_persistent = numbers.is_some() && sent.droppable;
         let send_id = sent.message_id.as_ref().and_then(MessageId::send_id);
         let parts = path_of(sent.cluster.take());
         let served = (!parts.is_empty()).then(|| parts.concat());
@@ -78,6 +79,7 @@ impl Session {
                 destination: destination.unwrap_or_default(),
                 broker_path,
                 was_delivered,
+                implicitly_persistent,
                 ..message
             },
             numbers,

@@ -26,15 +26,21 @@ fn a_message_keeps_what_the_consumer_needs() {
 }
 
 #[test]
-fn without_headers_it_is_not_persistent() {
+fn a_message_is_stored_unless_its_sender_declines() {
     let mut talk = Talk::connected(Version::V1_2);
-    talk.says(
-        "SEND\ndestination:/queue/a\n\n\0SEND\ndestination:/topic/b\npersistent:false\n\nx\0",
-    );
-    assert_eq!(
-        talk.hears(),
-        [r#"send /queue/a b"""#, r#"send /topic/b b"x""#]
-    );
+    for (headers, expected) in [
+        ("", (true, true)),
+        ("persistent:\n", (true, true)),
+        ("persistent:true\n", (true, false)),
+        ("persistent:false\n", (false, false)),
+    ] {
+        talk.says(&format!("SEND\ndestination:/queue/a\n{headers}\n\0"));
+        let Some(Command::Send(send)) = talk.out.commands.pop() else {
+            panic!("a SEND is a send");
+        };
+        let mode = (send.message.persistent, send.message.implicitly_persistent);
+        assert_eq!(mode, expected, "{headers}");
+    }
 }
 
 #[test]
@@ -79,7 +85,7 @@ fn a_key_of_the_client_makes_a_send_recognisable() {
     assert_eq!(
         talk.hears(),
         [
-            r#"send /queue/a id=m key=m b"""#,
+            r#"send /queue/a id=m b"""#,
             r#"send /queue/a id=k key=k b"""#,
             r#"send /queue/a id=m key=k b"""#,
             r#"send /queue/a b"""#,
