@@ -244,6 +244,10 @@ impl Session {
         let (code, fields, payload) = performative::decode(&frame.body)?;
         let illegal = |text| Err(Failure::connection(condition::ILLEGAL_STATE, text));
         let number = frame.channel;
+        if !matches!(code, descriptor::FLOW | descriptor::DISPOSITION) {
+            // Only acknowledgements may overtake the credit that was granted before them.
+            self.update_credit();
+        }
         match (self.phase, code) {
             _ if is_sasl => self.take_sasl(code, fields, write),
             (Phase::Opening, descriptor::OPEN) if number != 0 => {

@@ -176,6 +176,18 @@ fn deliveries_whose_credit_is_taken_back_go_to_other_consumers_uncounted() {
 }
 
 #[test]
+fn credit_counts_for_the_sends_behind_it_in_the_same_read() {
+    let other = r#"attach["other" 2 true _ _ source["q"] target[]]"#;
+    let mut rig = rig().begun(&[SENDER, RECEIVER, other, "flow[0 99 0 9 1 0 9]"]);
+    let frames = rig.say(
+        "flow[0 99 0 9 2 0 9]\ntransfer[0 0 #0 0 true] value\"a\"\ntransfer[0 1 #0 0 true] value\"b\"",
+    );
+    for link in ["transfer[1 ", "transfer[2 "] {
+        assert!(frames.iter().any(|it| it.starts_with(link)), "{frames:?}");
+    }
+}
+
+#[test]
 fn the_default_outcome_applies_to_a_bare_settlement_and_at_detach() {
     for (default, expected) in [
         ("_", &["a1", "b1"][..]),
