@@ -68,6 +68,30 @@ impl Pattern {
         all && (self.is_open || names.next().is_none())
     }
 
+    /// The pattern of the names that match both, if there are any.
+    pub(crate) fn intersection(&self, other: &Self) -> Option<Self> {
+        let (short, long) = if self.parts.len() <= other.parts.len() {
+            (self, other)
+        } else {
+            (other, self)
+        };
+        if short.parts.len() < long.parts.len() && !short.is_open {
+            return None;
+        }
+        let mut parts = long.parts.clone();
+        for (part, narrower) in parts.iter_mut().zip(&short.parts) {
+            if **part == *PART {
+                part.clone_from(narrower);
+            } else if part != narrower && **narrower != *PART {
+                return None;
+            }
+        }
+        Some(Self {
+            parts,
+            is_open: short.is_open && long.is_open,
+        })
+    }
+
     /// What the names that match have in common: they begin with it.
     pub(crate) fn prefix(&self) -> String {
         let literal = self.parts.iter().take_while(|part| ***part != *PART);
@@ -111,6 +135,23 @@ mod tests {
             let rule = Pattern::parse(rule).unwrap();
             let found = (rule.covers(other), rule.admits(other));
             assert_eq!(found, (covers, admits), "{rule:?} and {other}");
+        }
+    }
+
+    #[test]
+    fn an_intersection_is_as_narrow_as_both_patterns() {
+        for (one, other, expected) in [
+            ("a.>", ">", Some("a.>")),
+            ("a.>", "*.b", Some("a.b")),
+            ("a.*.>", "*.b.c.>", Some("a.b.c.>")),
+            ("a.>", "a", Some("a")),
+            ("a.*", "a.b.c", None),
+            ("a.>", "b.>", None),
+        ] {
+            let [one, other] = [one, other].map(|text| Pattern::parse(text).unwrap());
+            for found in [one.intersection(&other), other.intersection(&one)] {
+                assert_eq!(found.map(|it| it.to_string()).as_deref(), expected);
+            }
         }
     }
 

@@ -85,6 +85,22 @@ impl Policies {
         prefixes.into_iter().flat_map(pairs).collect()
     }
 
+    /// Patterns for the virtual topics among those that `topics`, a name or a wildcard, matches.
+    pub(crate) fn virtual_topics_in(&self, topics: &str) -> BTreeSet<String> {
+        let kind = DestinationKind::Topic;
+        let Ok(topics) = Pattern::parse(topics) else {
+            return BTreeSet::new();
+        };
+        let by_name = Pattern::parse(&format!("{VIRTUAL}>")).ok();
+        let by_rule = (self.rules.iter())
+            .filter(|rule| rule.kind == kind && rule.settings.virtual_topic == Some(true))
+            .map(|rule| &rule.pattern);
+        (by_name.iter().chain(by_rule))
+            .filter_map(|pattern| Some(pattern.intersection(&topics)?.to_string()))
+            .filter(|name| self.of(Address { kind, name }).virtual_topic)
+            .collect()
+    }
+
     /// The virtual topics whose messages are copied to this queue.
     pub(crate) fn feeding_topics<'a>(&self, queue: &'a str) -> BTreeSet<&'a str> {
         let topic_for = |(prefix, postfix): (&Arc<str>, &Arc<str>)| {

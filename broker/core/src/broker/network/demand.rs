@@ -1,6 +1,7 @@
 //! Keeps the routing table: checks the demand that remote brokers announce, stores their durable
 //! subscriptions, and passes the shortest route to each consumer on.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use prost::Message as _;
@@ -23,6 +24,13 @@ use crate::util::slab::Key;
 
 /// The ids and the path of one demand together.
 const NAMES_BYTES_MAX: usize = 16 << 10;
+
+/// The client id of the durable demand that stands for a peer's consumer queues of a statically included virtual topic.
+const STATIC_CLIENT_ID: &str = "replicamq-static";
+
+pub(super) fn is_static(id: &DemandId) -> bool {
+    matches!(id, DemandId::Durable { client_id, .. } if client_id == STATIC_CLIENT_ID)
+}
 
 /// The destinations and wildcards that an address names.
 pub(super) fn destinations(text: &str, name_bytes_max: usize) -> Result<Vec<Destination>, Refusal> {
@@ -323,7 +331,7 @@ impl Broker {
         link.is_synchronized = true;
         for id in std::mem::take(&mut link.unannounced) {
             let known = self.network.peers[peer].durables.get(&id);
-            if known.is_some_and(|known| self.would_announce(key, *known)) {
+            if !is_static(&id) && known.is_some_and(|known| self.would_announce(key, *known)) {
                 self.delete_durable_demand(peer, &id);
             }
         }
@@ -366,7 +374,7 @@ impl Broker {
             let (wanted, announcer) = (demand.destinations.clone(), demand.link);
             let stored = demand.durable.as_ref().map(|it| it.record.clone());
             let filter = &self.network.links[&key].filter;
-            match stored.filter(|record| record.connector == options.name) {
+            match stored.filter(|record| record.connector == options.name && !is_static(&id)) {
                 None => self.mark_stale(&wanted),
                 Some(record) if wanted.iter().any(|one| filter.permits(one)) => {
                     self.put_durable_demand((peer, announcer), with_lists(record, &options));
@@ -377,6 +385,48 @@ impl Broker {
         for destination in options.static_destinations {
             let id = DemandId::Consumer(format!("static:{destination}:1:1"));
             self.admit_demand(key, local(id, destination), effects);
+        }
+        self.store_static_demand(key);
+    }
+
+    /// Makes the virtual topics among a bridge's static destinations durable demand, and deletes that demand for the
+    /// topics that its connector has stopped listing.
+    pub(super) fn store_static_demand(&mut self, key: Key<Connection>) {
+        let link = self.network.links.get(&key);
+        let Some(link) = link.filter(|link| link.bridge.forwards()) else {
+            return;
+        };
+        let (peer, options) = (link.peer, &link.bridge.options);
+        // The connectors of two brokers can have the same name.
+        let side = if link.bridge.is_dialer { "out:" } else { "in:" };
+        let kind = DestinationKind::Topic;
+        let wanted: BTreeMap<DemandId, String> = (options.static_destinations.iter())
+            .flat_map(|entry| destinations(entry, usize::MAX).unwrap_or_default())
+            .filter(|listed| listed.kind == kind && !listed.is_temporary)
+            .flat_map(|listed| self.limits.policies.virtual_topics_in(&listed.name))
+            .map(|name| Destination::new(Address { kind, name: &name }, false))
+            .filter(|topics| link.filter.permits(topics))
+            .map(|topics| {
+                let id = DemandId::Durable {
+                    client_id: STATIC_CLIENT_ID.to_owned(),
+                    name: format!("{side}{}", topics.name),
+                };
+                (id, topics.canonical())
+            })
+            .collect();
+        let stored = self.network.peers[peer].durables.values();
+        let obsolete: Vec<DemandId> = stored
+            .filter_map(|demand| self.network.demands.all[*demand].durable.as_ref())
+            .filter(|it| it.record.connector == options.name && it.record.name.starts_with(side))
+            .map(|it| id_of(&it.record))
+            .filter(|id| is_static(id) && !wanted.contains_key(id))
+            .collect();
+        for id in obsolete {
+            self.delete_durable_demand(peer, &id);
+        }
+        for (id, destination) in wanted {
+            // The status shows a denial.
+            drop(self.insert_or_deny(key, local(id, destination)));
         }
     }
 

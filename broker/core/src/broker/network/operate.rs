@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use prost::Message as _;
 
+use super::demand::is_static;
 use super::distant_bridges;
 use crate::api::address::DestinationKind;
 use crate::api::admin::{Failure, Stall};
@@ -130,27 +131,31 @@ impl Broker {
         let (network, remote) = (&self.network, &self.network.peers[peer]);
         let is_served = network.forwards_to(peer);
         let transfers = remote.transfers.iter().map(|(number, key)| (*key, *number));
-        let release = Release {
+        let mut release = Release {
             token,
             transfers: transfers
                 .filter(|(key, _)| !is_served || network.streams[*key].is_stuck())
                 .collect(),
-            count: if is_served {
-                0
-            } else {
-                self.collected_for(peer)
-            },
+            count: self.collected_for(peer),
         };
-        if is_served && release.transfers.is_empty() {
+        // The connector of a static demand may have been removed while another one remains.
+        let abandoned: Vec<_> = (remote.durables.iter())
+            .filter(|(id, key)| {
+                !is_served || (is_static(id) && network.demands.all[**key].link.is_none())
+            })
+            .map(|(id, _)| id.clone())
+            .collect();
+        if is_served && release.transfers.is_empty() && abandoned.is_empty() {
             return Err(Failure::Conflict(format!(
                 "broker {broker:?} is connected and accepts its messages, so there is nothing to release"
             )));
         }
-        if !is_served {
-            for id in remote.durables.keys().cloned().collect::<Vec<_>>() {
-                self.delete_durable_demand(peer, &id);
-            }
-            self.forward_on(effects);
+        for id in abandoned {
+            self.delete_durable_demand(peer, &id);
+        }
+        self.forward_on(effects);
+        if is_served {
+            release.count = release.count.saturating_sub(self.collected_for(peer));
         }
         self.network.releases.push_back(release);
         self.continue_releases(effects);

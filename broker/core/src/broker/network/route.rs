@@ -471,6 +471,7 @@ impl Broker {
         self.announce_all();
         for link in connections {
             self.retry_denied(*link);
+            self.store_static_demand(*link);
         }
     }
 }

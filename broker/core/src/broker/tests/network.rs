@@ -5,6 +5,7 @@ mod copies;
 pub(super) mod net;
 mod random;
 mod transfer;
+mod virtual_topics;
 
 use super::access::{rules, user};
 use super::harness::*;
