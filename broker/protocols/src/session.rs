@@ -184,6 +184,12 @@ impl Session {
         self.speaker()?.laborious(effect)
     }
 
+    /// Whether this is a delivery that is removed once it is written, and would otherwise outlast the connection.
+    /// Only MQTT decides that for each delivery; for the others, see [`replicamq_core::Subscribe::removes_on_write`].
+    pub fn removes_on_write(&self, effect: &Effect) -> bool {
+        self.speaker().is_some_and(|it| it.removes_on_write(effect))
+    }
+
     /// How [`Body::within`] is to make the body of a [laborious](Self::laborious) effect.
     pub fn conversion(&self, effect: &Effect) -> Option<Conversion> {
         self.speaker()?.conversion(effect)

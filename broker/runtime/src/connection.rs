@@ -7,6 +7,7 @@
 //! `write_slowly` goes through `keeping_alive`, and all output through `write_some`.
 
 mod ahead;
+mod at_most_once;
 pub(crate) mod bridge;
 mod buffers;
 mod carrier;
@@ -51,6 +52,7 @@ use crate::base::inbox::{InboxSender, Retired};
 use crate::base::time_slice::TimeSlice;
 use crate::local::{Effects, LocalConnection, next_id};
 use ahead::Ahead;
+use at_most_once::AtMostOnce;
 use carrier::Carrier;
 pub use carrier::Remote;
 use entry::{Entered, Rejected, enter};
@@ -174,6 +176,7 @@ struct Conversation<'a> {
     room: Room,
     withheld: Option<Box<whole::Withheld>>,
     backlog: Option<Box<throttle::Backlog>>,
+    at_most_once: Option<Box<AtMostOnce>>,
     input: BytesMut,
     out: Outputs,
     /// The output while a frame with an external body is being written.
@@ -328,6 +331,9 @@ impl Conversation<'_> {
             // The first reason for the end is the one to report.
             drop(Box::pin(self.drain_backlog()).await);
         }
+        if self.held_due_ms().is_some() {
+            drop(Box::pin(self.submit_held()).await);
+        }
         end
     }
 
@@ -461,8 +467,9 @@ impl Conversation<'_> {
             if self.throttle() {
                 flow = Flow::Full;
             }
-            self.hand_over(before.saturating_sub(self.input.len()))
-                .await?;
+            let bytes = before.saturating_sub(self.input.len());
+            self.guard_commands(bytes);
+            self.hand_over(bytes).await?;
             if whole && !self.session.keeps_room() {
                 // The next large frame takes its turn behind those of others.
                 if let Room::Given(memory) = std::mem::replace(&mut self.room, Room::Own) {
@@ -511,24 +518,6 @@ impl Conversation<'_> {
             self.keeping_alive(self.local.lease_renewed()).await??;
         }
         Ok(())
-    }
-
-    async fn write_out(&mut self) -> Result<(), End> {
-        if self.out.write.is_empty() {
-            return Ok(());
-        }
-        self.wait_for_lease().await?;
-        if !self.write_some()? {
-            Box::pin(self.write_slowly(None)).await?;
-        }
-        self.wrote().await
-    }
-
-    /// All output has gone to the socket.
-    async fn wrote(&mut self) -> Result<(), End> {
-        buffers::release_output(&mut self.out.write);
-        self.session.written(&mut self.out.commands);
-        self.hand_over(0).await
     }
 
     /// Waits for the client, the node loop, room or the clock.

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use replicamq_proto::store::v1::Message;
 
 use crate::access::Principal;
+use crate::api::address::{Address, DestinationKind};
 use crate::api::ids::{DeliveryId, Receipt, SubscriptionId, TransactionId};
 use crate::api::mqtt;
 use crate::api::network::BridgeCommand;
@@ -391,7 +392,7 @@ pub enum AcknowledgeMode {
 pub struct Subscribe {
     /// The session's number for it.
     pub subscription: SubscriptionId,
-    /// The destination as written, e.g. `/queue/x` or `/topic/y`; also several ([`Address::parse_all`](crate::Address::parse_all)).
+    /// The destination as written, e.g. `/queue/x` or `/topic/y`; also several ([`Address::parse_all`]).
     pub destination: String,
     /// How deliveries are acknowledged.
     pub mode: AcknowledgeMode,
@@ -441,6 +442,17 @@ pub struct Subscribe {
 }
 
 impl Subscribe {
+    /// Whether writing a delivery removes a message that another or a later consumer could have had.
+    pub fn removes_on_write(&self) -> bool {
+        let has_queue = || {
+            Address::parse_all(&self.destination, usize::MAX)
+                .is_ok_and(|all| all.iter().any(|it| it.kind == DestinationKind::Queue))
+        };
+        self.mode == AcknowledgeMode::Auto
+            && !self.browse
+            && (self.durable.is_some() || self.shared.is_some() || has_queue())
+    }
+
     /// A consumer without special wishes.
     pub fn plain(subscription: SubscriptionId, destination: &str) -> Self {
         Self {

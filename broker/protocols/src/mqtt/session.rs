@@ -384,6 +384,10 @@ impl Speaker for Session {
         }
     }
 
+    fn removes_on_write(&self, effect: &Effect) -> bool {
+        matches!(effect, Effect::Deliver(delivery) if self.is_lasting_qos_0(delivery))
+    }
+
     fn take_deferred(&mut self) -> Option<Effect> {
         self.next_held().cloned().map(Effect::Deliver)
     }

@@ -60,6 +60,10 @@ pub(crate) trait Speaker: Debug + Send + Sync {
         false
     }
 
+    fn removes_on_write(&self, _effect: &Effect) -> bool {
+        false
+    }
+
     fn withheld_bytes(&self) -> usize {
         0
     }

@@ -56,6 +56,17 @@ impl Carrier {
         }
     }
 
+    pub(super) fn holds_back(&self) -> bool {
+        matches!(self, Self::Socket(stream) if stream.holds_back())
+    }
+
+    /// Limits the output that the kernel accepts before it can send it.
+    pub(super) fn limit_unsent(&self, bytes: u32) {
+        if let Self::Socket(stream) = self {
+            socket::limit_unsent(stream.socket(), bytes);
+        }
+    }
+
     pub(super) async fn writable(&mut self) -> io::Result<()> {
         match self {
             Self::Socket(stream) => stream.writable().await?,

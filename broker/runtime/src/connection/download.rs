@@ -64,8 +64,7 @@ impl Conversation<'_> {
         self.wire = Some(tail);
         self.write_wire(None).await?;
         self.wire = None;
-        self.session.written(&mut self.out.commands);
-        self.hand_over(0).await
+        self.report_written().await
     }
 
     /// Writes one chunk, and returns the state after it.
@@ -158,11 +157,12 @@ impl Conversation<'_> {
     /// Writes a converted body. A client that does not read it may not keep others waiting for the memory.
     pub(super) async fn write_converted(&mut self) -> Result<(), End> {
         let patience_ms = u64::try_from(WRITE_STALL.as_millis()).expect("it is a minute");
-        while !self.out.write.is_empty() {
+        while self.has_output() {
             let before = self.out.write.len();
             self.write_wire(Some(clock::monotonic_ms() + patience_ms))
                 .await?;
-            if self.out.write.len() >= before && self.budget.is_converted_awaited() {
+            let is_stuck = self.has_output() && self.out.write.len() >= before;
+            if is_stuck && self.budget.is_converted_awaited() {
                 return Err(End::Stalled);
             }
         }

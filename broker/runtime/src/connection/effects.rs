@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use replicamq_core::Effect;
 use replicamq_protocols::session::Unconverted;
+use replicamq_protocols::websocket::WebSocket;
 use replicamq_transport::clock;
 
 use super::{Conversation, End, WRITE_BYTES, buffers, whole};
@@ -17,7 +18,7 @@ impl Conversation<'_> {
         while let Some(mut effects) = group.take() {
             self.session.set_unix_ms(clock::unix_ms());
             for effect in &mut effects {
-                if self.out.write.len() >= WRITE_BYTES {
+                if self.must_write_before(effect) {
                     self.write_out().await?;
                     // Others have their turn, however fast this client reads.
                     tokio::task::yield_now().await;
@@ -27,6 +28,12 @@ impl Conversation<'_> {
                 }
                 if self.session.laborious(effect).is_some() {
                     self.write_out().await?;
+                }
+                // A closed WebSocket discards output, which must not count as delivered.
+                if matches!(effect, Effect::Deliver(_))
+                    && self.websocket.as_ref().is_some_and(WebSocket::is_over)
+                {
+                    continue;
                 }
                 // The client may have left it meanwhile.
                 let mut memory = match self.session.laborious(effect).cloned() {
@@ -69,6 +76,41 @@ impl Conversation<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Whether there is output that the kernel has not taken, here or inside TLS.
+    pub(super) fn has_output(&self) -> bool {
+        !self.out.write.is_empty() || self.stream.holds_back()
+    }
+
+    pub(super) async fn write_out(&mut self) -> Result<(), End> {
+        if !self.has_output() {
+            return Ok(());
+        }
+        self.wait_for_lease().await?;
+        let is_prompt = self.write_some()?;
+        if let Some(state) = &mut self.at_most_once {
+            state.note_write(is_prompt);
+        }
+        if !is_prompt {
+            Box::pin(self.write_slowly(None)).await?;
+        }
+        self.wrote().await
+    }
+
+    /// All output has gone to the socket.
+    pub(super) async fn wrote(&mut self) -> Result<(), End> {
+        buffers::release_output(&mut self.out.write);
+        self.report_written().await
+    }
+
+    /// The kernel has taken all deliveries that were encoded.
+    pub(super) async fn report_written(&mut self) -> Result<(), End> {
+        if let Some(state) = &mut self.at_most_once {
+            state.release(&mut self.out.commands);
+        }
+        self.session.written(&mut self.out.commands);
+        self.hand_over(0).await
     }
 
     /// The rejections bypass the quota's backlog, as the reports of later written deliveries do.

@@ -3,6 +3,7 @@
 use std::pin::pin;
 
 use replicamq_core::Effect;
+use replicamq_protocols::session::earliest;
 use tokio::time::sleep;
 
 use super::{Conversation, End, WRITE_BYTES, WRITE_STALL};
@@ -16,7 +17,7 @@ enum Stirred {
     Heard,
     /// The node did.
     Told(Vec<Effect>),
-    /// A throttled send may be due.
+    /// A throttled send or a held command may be due.
     Backlog,
 }
 
@@ -73,7 +74,7 @@ impl Conversation<'_> {
 
     /// Waits until more can be written, or there is something to do meanwhile.
     async fn stirs(&mut self, hears: bool) -> Result<Stirred, End> {
-        let backlog_due_ms = self.backlog_due_ms();
+        let backlog_due_ms = earliest([self.backlog_due_ms(), self.held_due_ms()]);
         let (stream, ahead) = (&mut self.stream, &self.ahead);
         let writable = async {
             if hears {

@@ -42,6 +42,13 @@ pub(crate) fn prepare(stream: &TcpStream) -> io::Result<()> {
     SockRef::from(stream).set_tcp_keepalive(&keepalive)
 }
 
+/// Only Linux has this option. If it fails, the socket is broken, which the next write reports.
+#[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
+pub(super) fn limit_unsent(stream: &TcpStream, bytes: u32) {
+    #[cfg(target_os = "linux")]
+    drop(SockRef::from(stream).set_tcp_notsent_lowat(bytes));
+}
+
 /// What the client said and nobody has read yet.
 pub(super) fn unread_bytes(stream: &TcpStream) -> u64 {
     rustix::io::ioctl_fionread(stream).unwrap_or_default()

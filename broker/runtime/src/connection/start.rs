@@ -53,6 +53,7 @@ impl<'a> Conversation<'a> {
             room: Room::Own,
             withheld: None,
             backlog: None,
+            at_most_once: None,
             input: BytesMut::new(),
             out: Outputs::default(),
             wire: None,

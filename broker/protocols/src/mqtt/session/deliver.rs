@@ -263,6 +263,12 @@ impl Session {
         self.is_writable(delivery, *mark).then_some(delivery)
     }
 
+    /// Whether a delivery has QoS 0, and comes from a queue that can outlast this connection.
+    pub(super) fn is_lasting_qos_0(&self, delivery: &Delivery) -> bool {
+        (self.is_persistent || delivery.subscription != SESSION_QUEUE)
+            && qos_and_id(delivery).0 == 0
+    }
+
     fn is_writable(&self, delivery: &Delivery, mark: u64) -> bool {
         self.phase == Phase::Connected
             && self.subscriptions.has_answered(mark)
