@@ -83,6 +83,8 @@ pub(crate) struct Context {
     pub(crate) is_for_tool: bool,
     /// A flag or variable selects the memory store, which then replaces the file's.
     pub(crate) is_in_memory: bool,
+    /// A flag or variable sets `sql_tls_ca`.
+    pub(crate) has_database_ca: bool,
     /// False in the fuzzer.
     pub(crate) reads_files: bool,
 }
@@ -99,6 +101,7 @@ impl Context {
             machine: Some("machine".to_owned()),
             is_for_tool: false,
             is_in_memory: false,
+            has_database_ca: false,
             reads_files,
         }
     }

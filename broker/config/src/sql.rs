@@ -74,6 +74,17 @@ pub enum DatabaseTlsMode {
     VerifyFull,
 }
 
+impl DatabaseTlsMode {
+    /// The mode of a URL that names none. Only a server on this machine may decline TLS.
+    fn default_for(servers: &[Address], has_socket: bool) -> Self {
+        if has_socket || servers.iter().all(Address::is_loopback) {
+            Self::Prefer
+        } else {
+            Self::Require
+        }
+    }
+}
+
 impl fmt::Display for Database {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let servers: Vec<String> = self.servers.iter().map(Address::authority).collect();

@@ -262,11 +262,18 @@ fn connect(document: &Document, bean: &Element, out: &mut Output) -> bool {
     let url =
         url.ok_or_else(|| "it has no url of a PostgreSQL, MySQL or MariaDB database".to_owned());
     let url = url.and_then(|mut url| {
-        for option in options {
+        let append = |url: &mut String, option: &str| {
             url.push(if url.contains('?') { '&' } else { '?' });
-            url.push_str(&option);
+            url.push_str(option);
+        };
+        for option in options {
+            append(&mut url, &option);
         }
         let Ok(parsed) = url.parse::<SqlUrl>();
+        // The file must reach the same servers as it does in ActiveMQ.
+        if parsed.is_stricter_than_driver() && !document.context.has_database_ca {
+            append(&mut url, "sslmode=prefer");
+        }
         match parsed.database(None) {
             Err(error) if out.is_resolved(&url.as_str().into()) => {
                 Err(format!("{}: {}", error.problem, error.hint))

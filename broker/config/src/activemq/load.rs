@@ -64,6 +64,8 @@ impl Context {
             machine: Surroundings::here().hostname,
             is_for_tool: false,
             is_in_memory: given.store == Some(StoreKind::Memory),
+            has_database_ca: given.sql_tls_ca.is_some()
+                || process_variable("REPLICAMQ_SQL_TLS_CA").is_some(),
             reads_files: true,
         }
     }

@@ -60,7 +60,7 @@ fn a_password_is_decoded_as_its_driver_does() {
 fn tls_options_select_a_mode() {
     #[rustfmt::skip]
     let cases = [
-        ("postgres", "", Prefer),
+        ("postgres", "", Require),
         ("postgres", "sslmode=allow", Prefer),
         ("postgres", "sslmode=disable&sslrootcert=/ca", Disable),
         ("postgres", "sslmode=require&channel_binding=prefer", Require),
@@ -69,7 +69,7 @@ fn tls_options_select_a_mode() {
         ("postgres", "ssl=true", Require),
         ("jdbc:postgresql", "ssl=true", VerifyFull),
         ("jdbc:postgresql", "ssl", VerifyFull),
-        ("jdbc:postgresql", "ssl=false", Prefer),
+        ("jdbc:postgresql", "ssl=false", Require),
         ("jdbc:postgresql", "ssl=true&sslmode=require", Require),
         ("jdbc:postgresql", "ssl=true&sslfactory=org.postgresql.ssl.NonValidatingFactory", Require),
         ("mysql", "ssl-mode=VERIFY_IDENTITY", VerifyFull),
@@ -87,6 +87,26 @@ fn tls_options_select_a_mode() {
     for (scheme, options, mode) in cases {
         let text = format!("{scheme}://db/mq?{options}");
         assert_eq!(database(&text).tls.mode, mode, "{text}");
+    }
+}
+
+#[test]
+fn only_a_server_on_this_machine_may_decline_tls_by_default() {
+    for (text, mode) in [
+        ("postgres://localhost/mq", Prefer),
+        ("mysql://127.0.0.1,[::1]/mq", Prefer),
+        ("jdbc:postgresql:mq", Prefer),
+        ("postgres:///mq?host=/run/postgresql", Prefer),
+        ("mysql://db/mq?socket=/run/mysqld.sock", Prefer),
+        ("postgres://192.0.2.1/mq", Require),
+        ("postgres://localhost,db/mq", Require),
+        ("postgres://localhost/mq?host=db", Require),
+        ("jdbc:mysql://db/mq", Require),
+        ("mysql://db/mq?sslMode=PREFERRED", Prefer),
+    ] {
+        let parsed = database(text);
+        assert_eq!(parsed.tls.mode, mode, "{text}");
+        assert_eq!(SqlUrl::of(&parsed).database(None), Ok(parsed), "{text}");
     }
 }
 

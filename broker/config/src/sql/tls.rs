@@ -7,11 +7,13 @@ use super::options::Options;
 use super::url::{Scheme, UrlError, refuse};
 use super::{DatabaseTls, Dialect};
 
-/// `configured_ca` is the value of `sql_tls_ca`, which replaces a CA file in the URL.
+/// `configured_ca` is the value of `sql_tls_ca`, which replaces a CA file in the URL. `default` applies if neither
+/// the options nor a CA file select a mode.
 pub(super) fn settings(
     options: &mut Options,
     scheme: Scheme,
     configured_ca: Option<&Path>,
+    default: DatabaseTlsMode,
 ) -> Result<DatabaseTls, UrlError> {
     let implied = implied_mode(options, scheme)?;
     let mode = named_mode(options)?.or(implied);
@@ -34,7 +36,7 @@ pub(super) fn settings(
                 "use sslmode=verify-full, or remove the CA file",
             );
         }
-        mode => mode.unwrap_or_default(),
+        mode => mode.unwrap_or(default),
     };
     let ca = match configured_ca {
         Some(path) => Some(path.to_owned()),
@@ -86,7 +88,7 @@ fn implied_mode(
                 "replace useSSL and requireSSL with sslMode",
             );
         }
-        // pgjdbc still prefers TLS after `ssl=false`.
+        // In pgjdbc, `ssl=false` does not turn TLS off.
         Some(false) if is_pgjdbc => None,
         Some(false) => Some(Disable),
         _ if verifies_host => Some(VerifyFull),

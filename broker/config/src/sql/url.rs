@@ -68,7 +68,14 @@ pub struct SqlUrl(String);
 impl SqlUrl {
     /// `ca` is the value of `sql_tls_ca`.
     pub(crate) fn database(&self, ca: Option<&Path>) -> Result<Database, UrlError> {
-        parse(&self.0, ca)
+        parse(&self.0, ca, DatabaseTlsMode::default_for)
+    }
+
+    /// Whether the broker would require TLS where a JDBC driver falls back to clear text.
+    pub(crate) fn is_stricter_than_driver(&self) -> bool {
+        let mode = |default| parse(&self.0, None, default).map(|database| database.tls.mode);
+        mode(|_, _| DatabaseTlsMode::Prefer) == Ok(DatabaseTlsMode::Prefer)
+            && mode(DatabaseTlsMode::default_for) == Ok(DatabaseTlsMode::Require)
     }
 
     /// The URL that names exactly these settings.
@@ -169,7 +176,11 @@ fn decode(text: &str) -> Result<String, UrlError> {
     }
 }
 
-fn parse(text: &str, ca: Option<&Path>) -> Result<Database, UrlError> {
+fn parse(
+    text: &str,
+    ca: Option<&Path>,
+    default_mode: fn(&[Address], bool) -> DatabaseTlsMode,
+) -> Result<Database, UrlError> {
     let (scheme, rest) = Scheme::split(trim_text(text))?;
     let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
     let (authority, path) = match rest.strip_prefix("//") {
@@ -214,6 +225,7 @@ fn parse(text: &str, ca: Option<&Path>) -> Result<Database, UrlError> {
     if name.is_empty() {
         return refuse("it names no database", FORM);
     }
+    let default_mode = default_mode(&servers, socket.is_some());
     let database = Database {
         dialect: scheme.dialect,
         servers,
@@ -222,7 +234,7 @@ fn parse(text: &str, ca: Option<&Path>) -> Result<Database, UrlError> {
         schema: options.take_schema(scheme.dialect),
         user: Some(user).filter(|user| !user.is_empty()),
         password: password.parse().ok(),
-        tls: tls::settings(&mut options, scheme, ca)?,
+        tls: tls::settings(&mut options, scheme, ca, default_mode)?,
     };
     options.refuse_unsupported(database.tls.mode)?;
     Ok(database)
@@ -287,7 +299,8 @@ fn write(database: &Database, password: impl Fn(&Secret) -> String) -> String {
     let tls = &database.tls;
     let (certificate, key) = tls.identity.clone().unzip();
     let text = |path: Option<&Path>| path.map(|path| path.to_string_lossy().into_owned());
-    let is_usual = tls.mode == DatabaseTlsMode::default();
+    let default_mode = DatabaseTlsMode::default_for(&database.servers, database.socket.is_some());
+    let is_usual = tls.mode == default_mode && tls.ca.is_none();
     let options = [
         ("socket", text(database.socket.as_deref())),
         ("currentSchema", database.schema.clone()),

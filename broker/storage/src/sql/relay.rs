@@ -30,7 +30,7 @@ const READ_BYTES: usize = 64 << 10;
 /// A buffer that has grown beyond this is freed after use.
 const BUFFER_BYTES_KEPT: usize = 2 << 20;
 
-const NO_TLS: &str = "server does not support TLS";
+const NO_TLS: &str = "server does not support TLS: turn TLS on there, or accept clear text with sslmode=prefer in sql_url";
 
 trait Io: AsyncRead + AsyncWrite + Unpin + Send + Sync {}
 

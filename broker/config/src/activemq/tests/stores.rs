@@ -230,6 +230,10 @@ fn the_security_options_of_a_data_source_are_kept_or_stop_the_broker() {
         with("p:connectionProperties='a=1; ssl=true'").value("sql_url"),
         "jdbc:postgresql://h/d?a=1&ssl=true"
     );
+    assert_eq!(
+        with("").value("sql_url"),
+        "jdbc:postgresql://h/d?sslmode=prefer"
+    );
     assert_eq!(with("p:sslfactory='com.example.Factory'").obstacles(), 1);
 }
 
