@@ -1,7 +1,6 @@
 //! The checkpoint that a running store lends to a backup, and read-only access to a copy of one.
 
 use std::fmt;
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use replicamq_quorum::Position;
@@ -32,7 +31,7 @@ impl BackupCheckpoint {
     /// Includes every entry that was handed to [`Store::apply`] before. Blocks as [`Store::checkpoint`] does.
     pub fn create(store: &Store) -> Result<Self, CheckpointError> {
         let parent = checkpoints_directory(store.path());
-        fs::create_dir_all(&parent).map_err(|error| CheckpointError::Refused {
+        crate::privacy::create_subdirectory(&parent).map_err(|error| CheckpointError::Refused {
             directory: parent.clone(),
             reason: error.to_string(),
         })?;

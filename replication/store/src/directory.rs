@@ -39,7 +39,7 @@ use crate::lock::{self, Lock};
 use crate::options::SEGMENT_BYTES_MIN;
 use crate::store::Progress;
 use crate::table::Table;
-use crate::{ClusterError, Damage, OpenError, Options, SyncMode, files};
+use crate::{ClusterError, Damage, OpenError, Options, SyncMode, files, privacy};
 
 pub(crate) const GENERATION: &str = "generation-";
 const IDENTITY: &str = "IDENTITY";
@@ -134,6 +134,8 @@ impl Locked {
             notes,
             damage,
         } = Small::mend(&(Arc::new(RealDisk) as Arc<dyn Disk>), &self.path, options)?;
+        privacy::restrict(&self.path, options.is_shared)
+            .context("restrict access to", &self.path)?;
         let joins = identity.joins;
         let mut directory = self.with(identity, notes)?;
         directory.joins_at_open = options.keeps_log.then_some(joins);
@@ -410,7 +412,8 @@ impl Directory {
             },
             secret: rand::random(),
         };
-        fs::create_dir_all(&log_options.directory).context("create the directory", &path)?;
+        privacy::create_subdirectory(&log_options.directory)
+            .context("create the directory", &path)?;
         drop(Log::create(log_options, floor.applied, floor.history)?);
         files::sync_tree(staging)?;
         let store = path.join(STORE);
@@ -529,7 +532,7 @@ fn create(path: &Path, options: &Options) -> Result<(), OpenError> {
 fn make_generation(path: &Path, options: &Options) -> Result<(), OpenError> {
     let log_options = log_options(path, options);
     let floor = Floor::default();
-    fs::create_dir_all(&log_options.directory).context("create the directory", path)?;
+    privacy::create_subdirectory(&log_options.directory).context("create the directory", path)?;
     drop(Log::create(
         log_options,
         floor.applied,

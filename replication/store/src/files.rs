@@ -12,15 +12,14 @@ pub(crate) fn sync_directory(path: &Path) -> Result<(), DiskError> {
         .context("sync the directory", path)
 }
 
-/// Makes a directory and those above it, as far as they are not there: durable
-/// when it returns.
+/// Creates a private directory and its missing parents, and syncs their entries.
 pub(crate) fn create_directories(path: &Path) -> Result<(), DiskError> {
     let missing = path
         .ancestors()
         .filter(|path| !path.as_os_str().is_empty())
         .take_while(|path| !path.exists())
         .count();
-    fs::create_dir_all(path).context("create the directory", path)?;
+    crate::privacy::create_private(path, false).context("create the directory", path)?;
     for made in path.ancestors().take(missing) {
         let parent = match made.parent() {
             Some(parent) if !parent.as_os_str().is_empty() => parent,

@@ -30,6 +30,7 @@ mod merged;
 mod namesake;
 mod options;
 mod pending;
+mod privacy;
 mod readable;
 mod reader;
 mod reclaim;
@@ -56,6 +57,7 @@ pub use install::{
 };
 pub use look::{Seen, look};
 pub use options::{COMMANDS_MAX, Options, Scrub, SyncMode, SyncObserver};
+pub use privacy::{SUBDIRECTORY_MODE, create_private};
 pub use readable::copy_readable;
 pub use replicamq_log::{BATCH_BYTES_MAX, DiskError, Fill, LogError};
 pub use restore::Restore;

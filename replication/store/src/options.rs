@@ -68,6 +68,8 @@ pub struct Options {
     /// Whether a node whose tables alone are damaged opens with its log, and keeps its vote. Its owner must
     /// check [`crate::Store::is_log_only`].
     pub keeps_log: bool,
+    /// Whether several brokers use the directory in turn. Its group then keeps its access.
+    pub is_shared: bool,
     /// Set when the store is reopened after damage. If none is on record, it is looked for in the applied entries.
     pub expects_damage: bool,
     /// Size of one log file.
@@ -104,6 +106,7 @@ impl Options {
             created_unfilled: true,
             adopts: true,
             keeps_log: false,
+            is_shared: false,
             expects_damage: false,
             segment_bytes: 64 << 20,
             retention_bytes: 512 << 20,

@@ -80,6 +80,7 @@ impl Drop for LockedFile {
 impl MasterLock {
     /// Takes the lock for `process`, unless another broker holds it. Creates the directory if it is missing.
     pub fn try_take(directory: &Path, process: &str) -> io::Result<Option<Self>> {
+        replicamq_store::create_private(directory, true)?;
         let group = directory.join(GROUP);
         fs::create_dir_all(&group)?;
         let Some(locked) = LockedFile::try_lock(group.join(MASTER_LOCK))? else {

@@ -10,8 +10,9 @@
 //! Entries carry the numbers of `LAST_ENTRY` in the lock row, so that value says where a replay begins.
 
 use std::error::Error;
-use std::fs::{self, File, TryLockError};
+use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -88,7 +89,10 @@ impl JournalDirectory {
     }
 
     fn lock_at(path: PathBuf) -> Result<Self, Failure> {
-        fs::create_dir_all(&path)?;
+        DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&path)?;
         let mut options = File::options();
         options.write(true).create(true).truncate(false);
         let lock = options.open(path.join("LOCK"))?;

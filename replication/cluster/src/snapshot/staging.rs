@@ -109,7 +109,11 @@ impl Staged {
 impl<'a> Transfer<'a> {
     pub(crate) async fn new(shared: &'a Shared, staged: Staged) -> Result<Self, SnapshotError> {
         let directory = &staged.directory;
-        tokio::fs::create_dir_all(directory)
+        // The files hold messages, and the data directory may be open to other users.
+        tokio::fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o770)
+            .create(directory)
             .await
             .map_err(disk(directory))?;
         if let Some(file) = staged.manifest.files.get(staged.complete)

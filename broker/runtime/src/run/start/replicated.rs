@@ -220,6 +220,7 @@ pub(in crate::run) fn store_options(
         created_unfilled: config.cluster.is_some(),
         adopts: config.cluster.is_some(),
         keeps_log: config.cluster.is_some(),
+        is_shared: config.store == replicamq_config::StoreKind::Shared,
         segment_bytes: config.limits.log_segment_bytes,
         retention_bytes: config.limits.log_retention_bytes,
         retention_age: config.limits.log_retention_age,

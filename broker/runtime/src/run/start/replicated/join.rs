@@ -3,8 +3,10 @@
 mod newcomer;
 
 use std::collections::BTreeMap;
+use std::fs::DirBuilder;
 use std::io;
 use std::num::NonZeroU64;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -308,7 +310,9 @@ fn checkpoints(lent: Lent, directory: PathBuf) -> io::Result<CheckpointSource> {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         Ok(()) | Err(_) => {}
     }
-    std::fs::create_dir(&directory)?;
+    DirBuilder::new()
+        .mode(replicamq_store::SUBDIRECTORY_MODE)
+        .create(&directory)?;
     let number = AtomicU64::new(0);
     let asked = Mutex::new(BTreeMap::new());
     Ok(Arc::new(move |replica, epoch| {
