@@ -88,6 +88,22 @@ def test_curl_sends_and_receives_as_activemqs_manual_shows(broker, name, tmp_pat
     assert curl(name) == "a topic by default"
 
 
+def test_a_post_without_a_type_does_not_create_a_topic_beside_a_queue(broker, name):
+    send(broker, f"queue:// {name}\t", "first")
+    for destination in (name, f" {name} ", f"other,{name}"):
+        refused = send(broker, destination, "lost")
+        assert refused.status == 400 and b"type=queue" in refused.body
+    ajax = broker.request("POST", f"/amq?destination={name}", "lost", {"Content-Type": "text/plain"})
+    assert ajax.status == 400 and b"type=queue" in ajax.body
+    assert send(broker, f"{name}.other", "to a topic").status == 200
+    assert send(broker, f"{name} ", "second", type="queue").status == 200
+    assert [receive(broker, f"queue://{name}").body for _ in range(3)] == [b"first", b"second", b""]
+
+    assert receive(broker, f"topic://{name}", clientId=name).status == 204
+    assert send(broker, name, "news").status == 200
+    assert receive(broker, f"topic://{name}", clientId=name, readTimeout=10_000).body == b"news"
+
+
 def test_parameters_become_headers_and_properties(broker, stomp, name):
     fields = {"JMSCorrelationID": "7", "JMSReplyTo": "topic://replies", "JMSType": "order", "JMSTimeToLive": 600_000}
     sent = send(broker, f"queue://{name}", "first", color="red", **fields)

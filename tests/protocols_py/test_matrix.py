@@ -77,6 +77,18 @@ def test_text_bytes_properties_and_correlation_id(carry, source, target):
         assert with_types({name: note.properties.get(name) for name in VALUES}) == with_types(expected)
 
 
+@pytest.mark.parametrize("protocol", ["openwire", "stomp", "amqp"])
+def test_blanks_beside_a_name_make_no_other_destination(connect, name, protocol):
+    plain, padded = connect("stomp"), connect(protocol)
+    plain.subscribe(f"/queue/{name}")
+    for address in (f"/queue/{name} ", f"/queue/ {name}\t"):
+        padded.send(address, Note(address))
+        assert plain.receive().body == address
+    padded.subscribe(f"/topic/ {name} ")
+    plain.send(f"/topic/{name}", Note("news"))
+    assert padded.receive().body == "news"
+
+
 @every_pair
 @pytest.mark.matrix
 def test_large_bodies(carry):

@@ -1,5 +1,6 @@
 //! A destination as clients write it, parsed once into kind and name.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use crate::api::refusal::Refusal;
@@ -142,6 +143,27 @@ impl<'a> Address<'a> {
     }
 }
 
+/// Removes the white space around each name in a client's address, and around its prefix.
+///
+/// Parsing keeps it, because MQTT topics, stored addresses and operators' commands name destinations exactly.
+pub fn trim_address(text: &str) -> Cow<'_, str> {
+    if text.contains(',') {
+        let entries: Vec<_> = text.split(',').map(trim_address).collect();
+        return entries.join(",").into();
+    }
+    let text = text.trim();
+    let prefix_bytes = match text.strip_prefix('/') {
+        Some(rest) => rest.find('/').map(|at| at + "//".len()),
+        None => text.find("://").map(|at| at + "://".len()),
+    };
+    let (prefix, name) = text.split_at(prefix_bytes.unwrap_or(0));
+    if name.starts_with(char::is_whitespace) {
+        [prefix, name.trim_start()].concat().into()
+    } else {
+        text.into()
+    }
+}
+
 impl fmt::Display for Address<'_> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "/{}/{}", self.kind.as_str(), self.name)
@@ -244,7 +266,28 @@ mod tests {
         assert!(all("a/b.*").is_ok());
     }
 
+    #[test]
+    fn white_space_around_a_name_is_trimmed() {
+        for (text, expected) in [
+            ("/queue/a b", "/queue/a b"),
+            (" /queue/\ta \r\n", "/queue/a"),
+            ("topic:// a/ b ", "topic://a/ b"),
+            ("/queue//x/ a", "/queue//x/ a"),
+            ("\u{a0}a ", "a"),
+            ("/topic/ a , queue:// b", "/topic/a,queue://b"),
+            ("/queue/ ", "/queue/"),
+        ] {
+            assert_eq!(trim_address(text), expected, "{text:?}");
+        }
+    }
+
     proptest! {
+        #[test]
+        fn trimming_twice_changes_nothing(text in "[ \t/:,aé]{0,12}") {
+            let trimmed = trim_address(&text);
+            prop_assert_eq!(trim_address(&trimmed), &*trimmed);
+        }
+
         #[test]
         fn any_text_parses_or_is_refused(text in ".{0,40}") {
             if let Ok(address) = Address::parse(&text, 1024) {

@@ -10,6 +10,7 @@ use axum::http::{Method, header};
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use replicamq::host::AdminHandle;
 use replicamq::{Body, Message};
 
 use super::clients::{Api, Clients, Identity};
@@ -47,7 +48,7 @@ pub(super) async fn handle(
     let client = clients.get(&admin, &identity).await?;
     let answer = async {
         let ids = match form.method {
-            Method::POST => perform(&client, &mut form).await?,
+            Method::POST => perform(&admin, &client, &mut form).await?,
             _ => String::new(),
         };
         let Some(mode) = mode else {
@@ -70,7 +71,11 @@ pub(super) async fn handle(
 }
 
 /// Performs the commands of a POST in order, up to the first that fails. Returns a line with the id of each sent message.
-async fn perform(client: &Client, form: &mut Form) -> Result<String, HttpError> {
+async fn perform(
+    admin: &AdminHandle,
+    client: &Client,
+    form: &mut Form,
+) -> Result<String, HttpError> {
     let content = (!form.content.is_empty()).then(|| form.take_body());
     let form = &*form;
     let mut ids = String::new();
@@ -108,7 +113,7 @@ async fn perform(client: &Client, form: &mut Form) -> Result<String, HttpError> 
         }
     }
     if let Some(body) = content {
-        send(&form.destination()?, body).await?;
+        send(&form.destination_to_send(admin).await?, body).await?;
     }
     Ok(ids)
 }

@@ -112,8 +112,30 @@ impl Form {
 
     /// The address from the parameter `destination`, or else from the path.
     pub(super) fn destination(&self) -> Result<String, HttpError> {
+        self.address(self.written_destination())
+    }
+
+    fn written_destination(&self) -> &str {
         let written = self.get("destination").filter(|name| !name.is_empty());
-        self.address(written.unwrap_or(&self.name_in_path))
+        written.unwrap_or(&self.name_in_path)
+    }
+
+    /// Like [`Self::destination`], but refuses to publish to a new topic under the name of a queue unless the request says so.
+    pub(super) async fn destination_to_send(
+        &self,
+        admin: &AdminHandle,
+    ) -> Result<String, HttpError> {
+        let destination = self.destination()?;
+        let as_queue = address(self.written_destination(), false);
+        if self.get("type").is_none()
+            && as_queue != destination
+            && let Some(name) = admin.queue_without_topic(&as_queue).await?
+        {
+            return Err(HttpError::bad_request(format!(
+                "{name:?} is a queue, but a name without a type is a topic: add type=queue, or type=topic to publish to a new topic"
+            )));
+        }
+        Ok(destination)
     }
 
     /// As in ActiveMQ, a name without a scheme is a topic unless the parameter `type` has another value than `topic`.
@@ -273,6 +295,7 @@ pub(super) fn is_persistent(mode: &str) -> bool {
 
 /// An unknown scheme is left for the broker to refuse.
 pub(super) fn address(written: &str, is_topic: bool) -> String {
+    let written = &*replicamq_core::trim_address(written);
     match written.split_once("://") {
         Some(("queue" | "channel", name)) => format!("/queue/{name}"),
         Some(("topic", name)) => format!("/topic/{name}"),

@@ -43,8 +43,9 @@ pub(super) async fn handle(
             let body = form.take_body();
             let message = form.message(body, |name| name == "clientId")?;
             let id = message.id().unwrap_or_default().to_owned();
-            let destination = form.destination()?;
-            connect(&admin).await?.send(&destination, message).await?;
+            let connection = connect(&admin).await?;
+            let destination = form.destination_to_send(&admin).await?;
+            connection.send(&destination, message).await?;
             Ok(([("messageID", id)], "Message sent").into_response())
         }
         Method::GET | Method::DELETE => receive(&admin, &clients, form, identity).await,

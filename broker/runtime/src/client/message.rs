@@ -234,7 +234,7 @@ impl Message {
             ));
         }
         let mut parts = self.parts;
-        parts.destination = canonical(destination.to_owned());
+        parts.destination = canonical(replicamq_core::trim_address(destination).into_owned());
         parts.timestamp_ms = clock::unix_ms();
         if !self.time_to_live.is_zero() {
             parts.expires_ms = parts

@@ -1,6 +1,6 @@
 //! The options of an in-process consumer.
 
-use replicamq_core::{Subscribe, SubscriptionId};
+use replicamq_core::{Subscribe, SubscriptionId, trim_address};
 
 /// A destination to consume from, with options. A plain `&str` converts to a subscription without options.
 ///
@@ -23,7 +23,7 @@ impl Subscription {
         Self(Subscribe {
             credit: PREFETCH,
             has_usual_credit: true,
-            ..Subscribe::plain(SubscriptionId(0), destination)
+            ..Subscribe::plain(SubscriptionId(0), &trim_address(destination))
         })
     }
 

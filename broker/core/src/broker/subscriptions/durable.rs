@@ -69,6 +69,18 @@ impl Broker {
             // A new one may still be waiting for its commit.
             return Ok((Source::Feed(feed), self.outbox.everything()));
         }
+        // Clients' names are trimmed, so this client has not asked for another topic, which would delete the backlog.
+        if let Some(DurableKey::ToOne(feed)) = known
+            && let Owner::Durable(durable) = &self.feeds[feed].owner
+            && durable.topic != topic
+            && self.topics[durable.topic].record.name.trim() == address.name
+            && self.depth_of(feed) > 0
+        {
+            return Err(Refusal::WrongKind {
+                address: address.to_string(),
+                reason: "the durable subscription has messages from a topic with blanks around this name: export them, then delete the subscription",
+            });
+        }
         self.make_way(known, &name.1, terms)?;
         let record = durable::Record {
             client_id: name.0,

@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use replicamq_core::trim_address;
+
 /// The scheme and the core's prefix of each type of destination, in the order of the JMS mapping's type codes.
 const TYPES: [(&str, &str); 4] = [
     ("queue://", "/queue/"),
@@ -20,6 +22,7 @@ pub(crate) fn address(amqp: &str, is_topic: bool) -> String {
 
 /// As [`address`], with the JMS mapping's type code for a name without a prefix.
 pub(super) fn typed_address(amqp: &str, type_code: u8) -> String {
+    let amqp = &*trim_address(amqp);
     let (type_code, name) = split(amqp).unwrap_or((type_code, amqp));
     let found = TYPES.get(usize::from(type_code));
     [found.map_or("/queue/", |(_, prefix)| prefix), name].concat()

@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use replicamq_core::trim_address;
+
 /// Every prefix that names the type of a destination.
 const PREFIXES: [&str; 10] = [
     "/queue/",
@@ -16,7 +18,7 @@ const PREFIXES: [&str; 10] = [
     "temp-topic://",
 ];
 
-/// Removes options behind a `?`, which are for client libraries, and blanks before a prefix. A name
+/// Removes options behind a `?`, which are for client libraries, and white space around a name. A name
 /// with an unknown prefix, such as `/test`, is a queue.
 pub(super) fn address(destination: &str) -> Cow<'_, str> {
     if !destination.contains(',') {
@@ -28,11 +30,11 @@ pub(super) fn address(destination: &str) -> Cow<'_, str> {
 
 fn entry(text: &str) -> Cow<'_, str> {
     let name = text.split_once('?').map_or(text, |(name, _)| name);
-    let trimmed = name.trim_start();
-    if PREFIXES.iter().any(|prefix| trimmed.starts_with(prefix)) {
-        trimmed.into()
-    } else if trimmed.starts_with('/') || trimmed.contains("://") {
-        format!("/queue/{trimmed}").into()
+    let name = name.trim();
+    if PREFIXES.iter().any(|prefix| name.starts_with(prefix)) {
+        trim_address(name)
+    } else if name.starts_with('/') || name.contains("://") {
+        format!("/queue/{name}").into()
     } else {
         name.into()
     }
@@ -51,6 +53,8 @@ mod tests {
             ("/topic/a,b,/c", "/topic/a,b,/queue//c"),
             ("/temp-queue/a", "/temp-queue/a"),
             ("a", "a"),
+            ("/queue/ a\t?x=1", "/queue/a"),
+            ("a ,/topic/ b", "a,/topic/b"),
         ] {
             assert_eq!(address(written), expected);
         }

@@ -1,7 +1,8 @@
 //! The calls that exist for the management beans.
 
+use futures::future::BoxFuture;
 use replicamq_core::admin::{Destination, ManagedName, ProducerStatus, Request, StatisticsOf};
-use replicamq_core::{ConnectionId, DestinationDetails};
+use replicamq_core::{Address, ConnectionId, DestinationDetails, DestinationKind};
 use replicamq_proto::admin::v1 as wire;
 
 use super::browse::{Scan, Scanned};
@@ -12,6 +13,22 @@ use crate::admin::query::all_pages;
 use crate::admin::{AdminError, AdminHandle};
 
 impl AdminHandle {
+    /// The first name in a list of addresses that belongs to a queue but to no topic. It needs no role.
+    pub fn queue_without_topic(
+        &self,
+        addresses: &str,
+    ) -> BoxFuture<'_, Result<Option<String>, AdminError>> {
+        let all = Address::parse_all(addresses, usize::MAX).unwrap_or_default();
+        let queues = all.iter().filter(|one| one.kind == DestinationKind::Queue);
+        let names: Vec<String> = queues.map(|one| one.name.to_owned()).collect();
+        Box::pin(self.query(|broker| {
+            let exists = |kind, name: &str| broker.has_destination(Address { kind, name });
+            Ok(names.into_iter().find(|name| {
+                exists(DestinationKind::Queue, name) && !exists(DestinationKind::Topic, name)
+            }))
+        }))
+    }
+
     pub(in crate::admin) async fn own_get_managed(
         &self,
         request: &wire::DestinationRequest,

@@ -36,6 +36,11 @@ impl Broker {
         found.ok_or_else(|| Failure::NotFound(managed.to_string()))
     }
 
+    /// Whether a queue or topic exists. Temporary ones do not count.
+    pub fn has_destination(&self, address: Address<'_>) -> bool {
+        self.find_target(address, false).is_some()
+    }
+
     /// One destination with its statistics.
     pub fn managed_destination(&self, name: &ManagedName) -> Result<DestinationDetails, Failure> {
         let target = self.managed(name)?;
