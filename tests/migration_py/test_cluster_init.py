@@ -161,6 +161,37 @@ def test_prometheus_scrapes_a_default_cluster_as_the_manual_says(zookeeper, shel
     )
 
 
+def test_a_cluster_beyond_loopback_admits_only_its_user_and_protects_its_znodes(zookeeper, shell, tmp_path):
+    subprocess.run(["ip", "address", "add", "192.0.2.1/32", "dev", "lo"], check=True)
+    file = tmp_path / "out/broker-1/broker-1.toml"
+    output = shell.run(*INIT, "192.0.2.1", "--config-directory", file.parent, "--data-directory", tmp_path / "data")
+    assert "out/app-password" in output
+    # A script that sets the password file by itself repeats the generated line.
+    file.write_text(f'{file.read_text()}zk_password_file = "{file.parent}/zk_password"\n')
+    shell.run("start", "--config", file)
+    shell.run("check", "ready", "--wait", "1m", "--config", file)
+    send = ("send", "/queue/a", "x", "--broker", "tcp://192.0.2.1:61613")
+    assert "password" in shell.run(*send, status=1)
+    shell.run(*send, "--user", "app", "--password-file", tmp_path / "out/app-password")
+    assert "denies access" in shell.run("cluster", "nodes", "--zk-address", "127.0.0.1", status=1)
+    assert "broker-1" in shell.run("cluster", "nodes", "--config", file)
+    assert stat.S_IMODE((tmp_path / "data/broker-1").stat().st_mode) == 0o700
+
+
+def test_only_a_new_cluster_gets_a_zookeeper_password(shell, tmp_path):
+    out = tmp_path / "out"
+    shell.run(*INIT, "a")
+    shell.run(*INIT, "a", "b")
+    assert (out / "broker-2/zk_password").read_bytes() == (out / "broker-1/zk_password").read_bytes()
+    assert "/zk-password" in (out / "broker-2/broker-2.env").read_text()
+    (out / "zk_password").unlink()
+    assert "zk_password is missing" in shell.run(*INIT, "a", "b", "c", status=1)
+    for node in ("broker-1", "broker-2"):
+        (out / node / "zk_password").unlink()
+    shell.run(*INIT, "a", "b", "c")
+    assert not re.search(b"(?i)zk.password", b"".join(contents(out / "broker-3").values()))
+
+
 def test_each_node_gets_its_own_files(shell, tmp_path):
     output = shell.run(*INIT, "east=MQ1.example.com", "192.0.2.7", "[2001:db8::1]")
     out = tmp_path / "out"
@@ -175,6 +206,7 @@ def test_each_node_gets_its_own_files(shell, tmp_path):
         "east.key": 0o600,
         "token": 0o600,
         "definitions.toml": 0o600,
+        "zk_password": 0o600,
     }
 
     for node, check, host, interface in [
@@ -213,7 +245,7 @@ def test_a_second_run_only_adds_nodes(shell, tmp_path):
 def test_without_tls_the_configuration_needs_no_certificates(shell, tmp_path):
     folder = tmp_path / "out/broker-1"
     shell.run(*INIT, "localhost", "--tls", "off", "--config-directory", folder)
-    assert sorted(contents(folder)) == ["broker-1.toml", "definitions.toml", "token"]
+    assert sorted(contents(folder)) == ["broker-1.toml", "definitions.toml", "token", "zk_password"]
     assert not list(tmp_path.rglob("ca.*"))
     assert 'admin = "tcp://localhost:8161"' in shell.run(
         "serve", "--check-config", "--config", folder / "broker-1.toml"
@@ -348,6 +380,15 @@ def test_later_nodes_get_the_settings_and_files_of_the_xml(shell, xml, tmp_path)
         file.name: stat.S_IMODE(file.stat().st_mode) for file in folder.iterdir() if b"hunter2" in file.read_bytes()
     }
     assert modes == {"network-1-password": 0o600, "tls-truststore-password": 0o600}
+
+
+def test_an_xml_without_logins_keeps_serving_its_clients(shell, xml, tmp_path):
+    xml.write_text(re.sub(r"(?s)<plugins>.*</plugins>", "", xml.read_text()))
+    folder = tmp_path / "out/broker-1"
+    output = shell.run(*INIT, "a", "--from", xml, "--config-directory", folder, "--data-directory", tmp_path / "data")
+    assert "accept anyone" in output and "app-password" not in output
+    assert "client_login = false" in shell.run("serve", "--check-config", "--config", folder / "broker-1.toml")
+    assert "client_login = false" in (folder / "broker-1.toml").read_text()
 
 
 def test_an_unusable_xml_writes_no_node(shell, xml, tmp_path):

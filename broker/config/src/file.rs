@@ -83,7 +83,25 @@ pub(super) fn parse(text: &str, path: &Path, origins: &mut Origins) -> Result<Ke
         path: path.to_owned(),
         line,
     };
-    parse_located(text, &locate, origins)
+    parse_located(&without_repeated_lines(text), &locate, origins)
+}
+
+/// Empties each line above the first table that sets a key a second time in the same words, as an appending script does.
+fn without_repeated_lines(text: &str) -> String {
+    let mut text = text.to_owned();
+    while let Err(error) = DeTable::parse(&text)
+        && error.message().starts_with("duplicate key")
+        && let Some(Range { start, .. }) = error.span()
+        && let Some((above, rest)) = text.split_at_checked(start)
+        && let Some(line) = rest.lines().next()
+        && above.lines().any(|earlier| earlier == line)
+        && !above
+            .lines()
+            .any(|earlier| earlier.trim_start().starts_with('['))
+    {
+        text = [above, &rest[line.len()..]].concat();
+    }
+    text
 }
 
 /// `locate` gives the origin of a line, which is in another file if the text was generated.
@@ -333,6 +351,13 @@ mod tests {
         assert!(refusal.starts_with("node.toml:2: "), "{refusal}");
         let twice = refused("weight = 1\nweight = 2\n");
         assert!(twice.starts_with("node.toml:2: duplicate key"), "{twice}");
+        let thrice = refused("weight = 1\nweight = 1\nweight = 2\n");
+        assert!(thrice.starts_with("node.toml:3: duplicate key"), "{thrice}");
+        let in_table = refused("[[user]]\nname = 'a'\n[[user]]\nname = 'b'\nname = 'a'\n");
+        assert!(
+            in_table.starts_with("node.toml:5: duplicate key"),
+            "{in_table}"
+        );
     }
 
     #[test]

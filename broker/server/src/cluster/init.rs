@@ -18,19 +18,23 @@ use replicamq_config::{self as config, XmlOptions, ZkAddress, ZkPath};
 use replicamq_tools::terminal::{self, print};
 
 use authority::Authority;
-use common::{Common, DEFINITIONS};
-use files::{Access, Folder};
+use common::{APP, Common, DEFINITIONS};
+use files::{Access, File, Folder};
 use plan::{Host, Node, Plan};
 
 const TOKEN: &str = "token";
 const ADMIN_PASSWORD: &str = "admin-password";
+const APP_PASSWORD: &str = "app-password";
+const ZK_PASSWORD: &str = "zk_password";
 const CONFIG_DIRECTORY_DEFAULT: &str = "/etc/replicamq";
 
-/// Write the configuration, definitions, token and certificates for each node of a new cluster.
+/// Write the configuration, definitions, secrets and certificates for each node of a new cluster.
 ///
 /// This creates one folder for each node, whose files you copy into /etc/replicamq on its machine. It contacts neither
 /// the hosts nor ZooKeeper. Run it again with more hosts to prepare further nodes with the same token and CA; existing
 /// folders stay unchanged. A host that is listed several times gets different ports for each of its nodes.
+///
+/// Clients must log in, and the first user is app. There is no such user if all hosts are loopback addresses, or with --from.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -107,10 +111,13 @@ pub(super) fn init(args: &InitArgs) -> anyhow::Result<()> {
     if has_nodes(output)? || output.join(common::FOLDER).exists() {
         plan.common = Common::read(args, output)?;
     } else {
-        plan.common = Common::new(args, secret(&output.join(ADMIN_PASSWORD))?.trim_end())?;
+        plan.common = Common::new(args, output)?;
         check_imported(&plan, output)?;
+        // Only a new cluster gets one, because a node with a password locks out those without it.
+        secret(&output.join(ZK_PASSWORD))?;
         plan.common.save(output)?;
     }
+    plan.has_zk_password = output.join(ZK_PASSWORD).exists();
 
     let is_written = |node: &&Node| output.join(&node.name).exists();
     let (old, new): (Vec<&Node>, Vec<&Node>) = plan.nodes.iter().partition(is_written);
@@ -164,11 +171,14 @@ fn write_nodes(plan: &Plan<'_>, nodes: &[&Node], output: &Path) -> anyhow::Resul
     let has_nodes = has_nodes(output)?;
     let uses_tls = plan.args.tls != Tls::Off;
     let definitions = format!("{}/{DEFINITIONS}", common::FOLDER);
-    let has_definitions = |node: &Node| output.join(&node.name).join(DEFINITIONS).exists();
-    let uses_definitions =
-        output.join(ADMIN_PASSWORD).exists() || plan.nodes.iter().any(has_definitions);
+    let a_node_has = |file: &str| {
+        let mut nodes = plan.nodes.iter();
+        nodes.any(|node| output.join(&node.name).join(file).exists())
+    };
+    let uses_definitions = output.join(ADMIN_PASSWORD).exists() || a_node_has(DEFINITIONS);
     let shared = [TOKEN]
         .into_iter()
+        .chain(a_node_has(ZK_PASSWORD).then_some(ZK_PASSWORD))
         .chain(uses_definitions.then_some(definitions.as_str()));
     for name in shared.chain(authority::FILES.into_iter().filter(|_| uses_tls)) {
         let path = output.join(name);
@@ -185,6 +195,10 @@ fn write_nodes(plan: &Plan<'_>, nodes: &[&Node], output: &Path) -> anyhow::Resul
         let configuration = plan.configuration(node, &plan.args.config_directory)?;
         folder.write(&format!("{name}.toml"), &configuration, Access::Public)?;
         folder.write(TOKEN, &token, Access::Private)?;
+        if plan.has_zk_password {
+            let password = File::read(&output.join(ZK_PASSWORD))?.content;
+            folder.write(ZK_PASSWORD, &password, Access::Private)?;
+        }
         plan.common.copy_to(&folder)?;
         if let Some(authority) = &authority {
             let issued = authority.issue(node, plan.args.certificate_days)?;
@@ -267,6 +281,13 @@ fn summary(plan: &Plan<'_>, new: &[&Node], output: &Path) -> Vec<String> {
         let file = output.join(ADMIN_PASSWORD);
         lines.push(format!(
             "The first password of the console user admin is in {}",
+            file.display()
+        ));
+    }
+    let file = output.join(APP_PASSWORD);
+    if file.exists() {
+        lines.push(format!(
+            "Clients must log in. The first password of the user {APP} is in {}",
             file.display()
         ));
     }

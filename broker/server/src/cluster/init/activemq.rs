@@ -41,6 +41,9 @@ pub(super) fn import(xml: &Path, args: &InitArgs) -> anyhow::Result<(Common, Def
     let mut settings: Table = conversion.toml().parse()?;
     settings.retain(|key, _| !is_listed(key, OLD_BROKER) && !is_listed(key, DEFINED));
     settings.retain(|key, _| args.tls == Tls::Off || !is_listed(key, CERTIFICATE));
+    if !old.authentication.is_required() {
+        settings.insert("client_login".to_owned(), false.into());
+    }
     ensure!(
         !old.clients.is_empty(),
         "{} opens no client port: add a <transportConnector>",

@@ -9,11 +9,13 @@ use replicamq_tools::terminal;
 use toml::{Table, Value};
 
 use super::files::{Access, File, Folder};
-use super::{InitArgs, activemq};
+use super::plan::Host;
+use super::{ADMIN_PASSWORD, APP_PASSWORD, InitArgs, activemq, secret};
 
 pub(super) const FOLDER: &str = "all-nodes";
 pub(super) const DEFINITIONS: &str = "definitions.toml";
 pub(super) const ADMIN: &str = "admin";
+pub(super) const APP: &str = "app";
 const ADMIN_GROUP: &str = "replicamq-admins";
 const SETTINGS: &str = "settings.toml";
 
@@ -29,10 +31,21 @@ pub(super) struct Common {
 }
 
 impl Common {
-    pub(super) fn new(args: &InitArgs, admin_password: &str) -> anyhow::Result<Self> {
+    pub(super) fn new(args: &InitArgs, output: &Path) -> anyhow::Result<Self> {
+        let hash = |file| {
+            let password = secret(&output.join(file));
+            password.map(|password| password_auth::generate_hash(password.trim_end()))
+        };
         let imported = args.from.as_deref().map(|xml| activemq::import(xml, args));
-        let (mut common, definitions) = imported.transpose()?.unwrap_or_default();
-        let text = with_admin(&definitions, admin_password)?.to_toml(true);
+        let (mut common, mut definitions) = imported.transpose()?.unwrap_or_default();
+        // An XML has its own users, or clients without passwords.
+        if args.from.is_none() && !args.hosts.iter().all(Host::is_loopback) {
+            let hash = hash(APP_PASSWORD)?;
+            definitions = Definitions::parse(&format!(
+                "[[user]]\nname = '{APP}'\npassword_hash = '{hash}'\ngroups = ['apps']\n"
+            ))?;
+        }
+        let text = with_admin(&definitions, &hash(ADMIN_PASSWORD)?)?.to_toml(true);
         common.files.push(File {
             name: DEFINITIONS.to_owned(),
             content: format!("{DEFINITIONS_HEADER}{text}").into_bytes(),
@@ -91,11 +104,10 @@ impl Common {
 }
 
 /// The admin is a console user, so that it neither turns client logins on nor replaces an application's user.
-fn with_admin(definitions: &Definitions, password: &str) -> anyhow::Result<Definitions> {
+fn with_admin(definitions: &Definitions, hash: &str) -> anyhow::Result<Definitions> {
     let mut groups = definitions.roles().admin;
     groups.push(ADMIN_GROUP.to_owned());
     let groups = Value::from(groups);
-    let hash = password_auth::generate_hash(password);
     let admin = Definitions::parse(&format!(
         "admin_groups = {groups}\n\
          [[console_user]]\nname = '{ADMIN}'\npassword_hash = '{hash}'\ngroups = ['{ADMIN_GROUP}']\n"

@@ -10,7 +10,9 @@ use tokio_rustls::rustls::pki_types::ServerName;
 
 use super::authority::{CERTIFICATE, FILES};
 use super::common::{self, Common, DEFINITIONS};
-use super::{ADMIN_PASSWORD, InitArgs, TOKEN, Tls, activemq, connectors};
+use super::{
+    ADMIN_PASSWORD, APP_PASSWORD, InitArgs, TOKEN, Tls, ZK_PASSWORD, activemq, connectors,
+};
 
 /// The distance between the client and replication ports of two nodes on one host.
 const PORT_STEP: u16 = 10;
@@ -85,6 +87,7 @@ pub(super) struct Plan<'a> {
     pub(super) args: &'a InitArgs,
     pub(super) nodes: Vec<Node>,
     pub(super) common: Common,
+    pub(super) has_zk_password: bool,
 }
 
 impl<'a> Plan<'a> {
@@ -102,10 +105,18 @@ impl<'a> Plan<'a> {
                 "two nodes are named {name}: give each its own name, as in NODE=HOST"
             );
             ensure!(
-                !["ca", "definitions", TOKEN, ADMIN_PASSWORD, common::FOLDER]
-                    .iter()
-                    .chain(&FILES)
-                    .any(|file| *file == name),
+                ![
+                    "ca",
+                    "definitions",
+                    TOKEN,
+                    ADMIN_PASSWORD,
+                    APP_PASSWORD,
+                    ZK_PASSWORD,
+                    common::FOLDER
+                ]
+                .iter()
+                .chain(&FILES)
+                .any(|file| *file == name),
                 "a node named {name} would collide with the cluster's files: choose another name"
             );
             let slot = nodes.iter().filter(|node| node.host == host).count();
@@ -123,6 +134,7 @@ impl<'a> Plan<'a> {
             args,
             nodes,
             common: Common::default(),
+            has_zk_password: false,
         })
     }
 
@@ -176,6 +188,11 @@ impl<'a> Plan<'a> {
                 "REPLICAMQ_DEFINITIONS_FILE={directory}/definitions"
             ));
         }
+        if self.has_zk_password {
+            lines.push(format!(
+                "REPLICAMQ_ZK_PASSWORD_FILE={directory}/zk-password"
+            ));
+        }
         lines.join("\n") + "\n"
     }
 
@@ -203,6 +220,10 @@ impl<'a> Plan<'a> {
             key("bind", &node.listener("tcp", node.port(61619))),
             file("security_token_file", TOKEN),
         ];
+        lines.extend(
+            self.has_zk_password
+                .then(|| file("zk_password_file", ZK_PASSWORD)),
+        );
         if args.tls != Tls::Off {
             lines.extend([
                 "\n# This node's certificate, and the CA that signs those of all nodes.".to_owned(),
@@ -233,7 +254,7 @@ impl<'a> Plan<'a> {
         let (scheme, [openwire, stomp, amqp, mqtt]) = self.client_ports();
         let client = |name: &str, first: u16| key(name, &node.listener(scheme, node.port(first)));
         [
-            "\n# Client ports. Only the master opens them. Clients need no login until there is a user.".to_owned(),
+            "\n# Client ports. Only the master opens them.".to_owned(),
             client("openwire", openwire),
             client("stomp", stomp),
             format!("# {}", client("amqp", amqp)),
