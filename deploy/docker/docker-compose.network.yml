@@ -26,6 +26,10 @@ x-environment: &environment
   REPLICAMQ_ADMIN_LOGIN: "true"
   REPLICAMQ_BIND: tcp://0.0.0.0:61619
   REPLICAMQ_SECURITY_TOKEN: ${REPLICAMQ_SECURITY_TOKEN:?set a long random token in .env}
+  # The bridge has no password, and the client ports are published on loopback only.
+  REPLICAMQ_CLIENT_LOGIN: "false"
+  # Set it in .env before the first start or never, because a broker with a new password locks out the others.
+  REPLICAMQ_ZK_PASSWORD:
 
 # A group is named after its path.
 x-east: &east

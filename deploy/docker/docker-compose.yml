@@ -1,4 +1,4 @@
-# ZooKeeper and three brokers. Start them with `make compose-up`, or set REPLICAMQ_SECURITY_TOKEN in .env and run
+# ZooKeeper and three brokers. Start them with `make compose-up`, or set the variables of x-environment in .env and run
 # `docker compose build` and `docker compose up -d` in this directory.
 #
 # The brokers and ZooKeeper communicate over the internal `cluster` network. The `clients` network carries the ports
@@ -34,6 +34,12 @@ x-environment: &environment
   REPLICAMQ_ADMIN_LOGIN: "true"
   REPLICAMQ_BIND: tcp://0.0.0.0:61619
   REPLICAMQ_SECURITY_TOKEN: ${REPLICAMQ_SECURITY_TOKEN:?set a long random token in .env, the same for all brokers}
+  # These come from .env. Clients log in as that user, unless it has REPLICAMQ_CLIENT_LOGIN=false instead.
+  ACTIVEMQ_CONNECTION_USER:
+  ACTIVEMQ_CONNECTION_PASSWORD:
+  REPLICAMQ_CLIENT_LOGIN:
+  # Set it in .env before the first start or never, because a broker with a new password locks out the others.
+  REPLICAMQ_ZK_PASSWORD:
 
 services:
   zookeeper:

@@ -5,6 +5,7 @@ Uses a project name and ports of its own, so that a cluster somebody runs here i
 
 import json
 import os
+import shutil
 import subprocess
 import time
 
@@ -21,11 +22,13 @@ SECONDS_MAX = 120
 PROJECT = f"replicamq-test-{os.getpid()}"
 PORTS = [f"{kind}_PORT_{number}" for kind in ("STOMP", "OPENWIRE", "AMQP", "MQTT", "ADMIN") for number in (1, 2, 3)]
 QUEUE = "/queue/containers"
+# The empty variable hides a user in the checkout's .env.
+OPEN = {"REPLICAMQ_CLIENT_LOGIN": "false", "ACTIVEMQ_CONNECTION_USER": ""}
 
 
 class Containers:
     def __init__(self, script, environment):
-        self.script, self.environment = script, environment
+        self.script, self.environment = script, OPEN | environment
 
     def compose(self, *arguments, check=True):
         done = subprocess.run([self.script, *arguments], env=self.environment, capture_output=True, text=True)
@@ -96,6 +99,26 @@ def test_the_containers_become_healthy(containers):
         deadline = time.monotonic() + SECONDS_MAX
         while docker("inspect", "-f", "{{.State.Health.Status}}", containers.container(node)).strip() != "healthy":
             assert time.monotonic() < deadline, node
+
+
+def test_a_new_cluster_admits_only_its_generated_user(containers, root, environment, tmp_path):
+    for name in ("compose", "docker-compose.yml"):
+        shutil.copy(root / "deploy/docker" / name, tmp_path)
+    ports = dict(zip(PORTS, map(str, free_ports(len(PORTS)))))
+    fresh = Containers(tmp_path / "compose", {})
+    fresh.environment = environment | ports | {"COMPOSE_PROJECT_NAME": f"{PROJECT}-fresh"}
+    (tmp_path / ".env").write_text(f"COMPOSE_PROJECT_NAME={PROJECT}-fresh\n")
+
+    def status_of(*words):
+        return subprocess.run([environment["REPLICAMQ_BIN"], *words], env=fresh.environment).returncode
+
+    try:
+        fresh.compose("up")
+        assert status_of("send", QUEUE, "x", "--broker", fresh.uri()) == 1
+        drill = ("drill", "kill-master", "--target", "compose", "--rounds", "1")
+        assert status_of(*drill, "--compose-file", tmp_path / "docker-compose.yml") == 0
+    finally:
+        fresh.compose("down", check=False)
 
 
 def test_a_killed_master_costs_nothing(containers):

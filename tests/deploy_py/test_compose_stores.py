@@ -56,6 +56,7 @@ def test_the_variables_are_a_valid_configuration(root, replicamq, store):
     text = (root / f"deploy/docker/{store}/docker-compose.yml").read_text()
     text = re.sub(r"\$\{\w+:-(\d+)\}", r"\1", text)
     variables = dict(re.findall(r'(?m)^ +(REPLICAMQ_\w+): "?(.*?)"?$', re.sub(r"\$\{.*\}", "x" * 32, text)))
+    variables["REPLICAMQ_CLIENT_LOGIN"] = "false"
     done = replicamq("serve", "--check-config", **variables)
     assert done.returncode == 0, done.stderr
     assert re.search(rf"(?m)^store\W+{'shared' if store == 'shared' else 'sql'}\b", done.stdout), done.stdout

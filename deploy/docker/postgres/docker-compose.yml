@@ -1,5 +1,5 @@
-# A master and a standby on PostgreSQL. Start them with `make compose-up STORE=postgres`, or set REPLICAMQ_SECURITY_TOKEN and
-# DATABASE_PASSWORD in .env and run `docker compose build` and `docker compose up -d` in this directory.
+# A master and a standby on PostgreSQL. Start them with `make compose-up STORE=postgres`, or set the variables of
+# x-environment in .env and run `docker compose build` and `docker compose up -d` in this directory.
 #
 # The brokers and the database communicate over the internal `cluster` network. The `clients` network carries the ports
 # published to clients on this machine. To use an existing server, change REPLICAMQ_SQL_URL, remove the `database` service
@@ -27,13 +27,18 @@ x-broker: &broker
 
 x-environment: &environment
   REPLICAMQ_STORE: sql
-  REPLICAMQ_SQL_URL: postgres://database:5432/activemq
+  # This database has no TLS, and only the internal network reaches it. Remove the option for any other server.
+  REPLICAMQ_SQL_URL: postgres://database:5432/activemq?sslmode=disable
   REPLICAMQ_SQL_USER: activemq
   REPLICAMQ_SQL_PASSWORD: ${DATABASE_PASSWORD:?set a long random password in .env}
   REPLICAMQ_AMQP: tcp://0.0.0.0:5672
   REPLICAMQ_MQTT: tcp://0.0.0.0:1883
   REPLICAMQ_ADMIN_LOGIN: "true"
   REPLICAMQ_SECURITY_TOKEN: ${REPLICAMQ_SECURITY_TOKEN:?set a long random token in .env, the same for all brokers}
+  # These come from .env. Clients log in as that user, unless it has REPLICAMQ_CLIENT_LOGIN=false instead.
+  ACTIVEMQ_CONNECTION_USER:
+  ACTIVEMQ_CONNECTION_PASSWORD:
+  REPLICAMQ_CLIENT_LOGIN:
 
 services:
   database:

@@ -1,4 +1,4 @@
-# A master and a standby on one volume. Start them with `make compose-up STORE=shared`, or set REPLICAMQ_SECURITY_TOKEN in .env
+# A master and a standby on one volume. Start them with `make compose-up STORE=shared`, or set the variables of x-environment in .env
 # and run `docker compose build` and `docker compose up -d` in this directory.
 #
 # The brokers communicate over the internal `cluster` network. The `clients` network carries the ports published to clients on
@@ -31,6 +31,10 @@ x-environment: &environment
   REPLICAMQ_MQTT: tcp://0.0.0.0:1883
   REPLICAMQ_ADMIN_LOGIN: "true"
   REPLICAMQ_SECURITY_TOKEN: ${REPLICAMQ_SECURITY_TOKEN:?set a long random token in .env, the same for all brokers}
+  # These come from .env. Clients log in as that user, unless it has REPLICAMQ_CLIENT_LOGIN=false instead.
+  ACTIVEMQ_CONNECTION_USER:
+  ACTIVEMQ_CONNECTION_PASSWORD:
+  REPLICAMQ_CLIENT_LOGIN:
 
 services:
   broker-1:

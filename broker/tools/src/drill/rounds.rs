@@ -60,7 +60,13 @@ pub(super) async fn run(args: KillMasterArgs) -> anyhow::Result<()> {
     };
     let (cluster, status) = ready.await.context("the cluster is not ready")?;
     cluster.mode.check(args.signal)?;
-    let plan = load_plan(&args, &cluster, &status)?;
+    let mut plan = load_plan(&args, &cluster, &status)?;
+    if plan.opening.login.is_none()
+        && let Some((user, password)) = target.client_login()?
+    {
+        plan.opening.login = Some(user.reveal().to_owned());
+        plan.opening.passcode = Some(password.reveal().to_owned());
+    }
     let facts = DrillFacts::of(&args, &plan);
     let load = Load::start(plan).await.context(
         "cannot connect the drill's clients, whose options are --brokers, --brokers-tls-ca, --login and --passcode-file",

@@ -8,6 +8,7 @@ mod systemd;
 use std::process::{ExitStatus, Stdio};
 
 use anyhow::{Context, bail};
+use replicamq_config::Secret;
 use tokio::process::Command;
 
 use super::{DrillNode, Fault, KillMasterArgs, TargetKind};
@@ -27,6 +28,14 @@ pub(super) enum Target {
 }
 
 impl Target {
+    /// The user name and password that the installation has generated for clients.
+    pub(super) fn client_login(&self) -> anyhow::Result<Option<(Secret, Secret)>> {
+        match self {
+            Self::Compose(compose) => compose.client_login(),
+            Self::Local(_) | Self::Systemd(_) | Self::Command(_) => Ok(None),
+        }
+    }
+
     pub(super) async fn new(args: &KillMasterArgs) -> anyhow::Result<Self> {
         Ok(match args.target {
             TargetKind::Local => Self::Local(Local::new(&args.local_dir)?),

@@ -15,6 +15,8 @@ const ENV_FILE_BYTES_MAX: u64 = 1 << 20;
 const STOMP_PORT: &str = "61613";
 const ADMIN_PORT: &str = "8161";
 const TOKEN: &str = "REPLICAMQ_SECURITY_TOKEN";
+const USER: &str = "ACTIVEMQ_CONNECTION_USER";
+const PASSWORD: &str = "ACTIVEMQ_CONNECTION_PASSWORD";
 
 pub(in crate::drill) struct Compose {
     file: PathBuf,
@@ -65,8 +67,14 @@ impl Compose {
         self.file.parent().unwrap_or(Path::new("/"))
     }
 
+    /// The messaging user that the brokers get from .env, and its password.
+    pub(super) fn client_login(&self) -> anyhow::Result<Option<(Secret, Secret)>> {
+        let file = self.folder().join(".env");
+        Ok(variable(&file, USER)?.zip(variable(&file, PASSWORD)?))
+    }
+
     pub(super) async fn nodes(&self) -> anyhow::Result<Vec<DrillNode>> {
-        let token = token(&self.folder().join(".env"))?;
+        let token = variable(&self.folder().join(".env"), TOKEN)?;
         let mut nodes = Vec::new();
         for service in &self.services {
             nodes.push(DrillNode {
@@ -130,8 +138,8 @@ fn broker_services(list: &str) -> Vec<String> {
     names
 }
 
-/// The token that compose takes from its .env file.
-fn token(file: &Path) -> anyhow::Result<Option<Secret>> {
+/// A value that compose takes from its .env file.
+fn variable(file: &Path, wanted: &str) -> anyhow::Result<Option<Secret>> {
     let text = match read_text(file, ENV_FILE_BYTES_MAX, comments::hash_lines) {
         Ok(text) => text,
         Err(TextError::Unreadable(_)) => return Ok(None),
@@ -140,10 +148,13 @@ fn token(file: &Path) -> anyhow::Result<Option<Secret>> {
     let value = text
         .lines()
         .filter_map(|line| line.split_once('='))
-        .find(|(name, _)| name.trim() == TOKEN)
+        .find(|(name, _)| name.trim() == wanted)
         .map(|(_, value)| value.trim().trim_matches(['"', '\'']));
-    let secret = value.map(str::parse).transpose();
-    secret.map_err(|problem| anyhow::anyhow!("{TOKEN} in {}: {problem}", file.display()))
+    let secret = value
+        .filter(|it| !it.is_empty())
+        .map(str::parse)
+        .transpose();
+    secret.map_err(|problem| anyhow::anyhow!("{wanted} in {}: {problem}", file.display()))
 }
 
 #[cfg(test)]
@@ -166,9 +177,9 @@ mod tests {
             b"\xef\xbb\xbfREPLICAMQ_SECURITY_TOKEN='abc'\n# f\xfcr uns\nSTOMP_PORT_1=7000\n",
         )
         .unwrap();
-        let found = token(&file);
+        let found = variable(&file, TOKEN);
         fs::remove_file(&file).unwrap();
         assert_eq!(found.unwrap().unwrap().reveal(), "abc");
-        assert!(token(&file).unwrap().is_none());
+        assert!(variable(&file, TOKEN).unwrap().is_none());
     }
 }
