@@ -32,7 +32,8 @@ pub struct Site {
     pub tls: Option<ReplicationTls>,
     /// The name that a dialed node's certificate must have; `None`: the dialed host.
     pub tls_server_name: Option<String>,
-    pub wait_for_peer: bool,
+    /// `None`: once the site has a standby site.
+    pub wait_for_peer: Option<bool>,
 }
 
 /// The initial role of a site.

@@ -32,8 +32,9 @@ pub struct Start {
     pub history: EpochHistory,
     /// Random for each mastership.
     pub seed: u64,
-    /// A primary site serves only after the other site or an operator has confirmed its role.
-    pub wait_for_peer: bool,
+    /// A primary site serves only after the other site or an operator has confirmed its role. `None`: if it has a
+    /// standby site, and did not serve before this mastership.
+    pub wait_for_peer: Option<bool>,
     pub origin: Origin,
 }
 

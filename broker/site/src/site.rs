@@ -63,6 +63,8 @@ pub struct Site {
     proposed: Option<Record>,
     service: Service,
     check: startup::Check,
+    /// The check of a paired site does not end by its timeout.
+    waits_once_paired: bool,
     /// This primary site had no data when the mastership began, and no operator has accepted that.
     began_empty: bool,
     stream: Stream,
@@ -79,7 +81,7 @@ pub struct Site {
 
 impl Site {
     pub fn new(start: Start, now: Now, out: &mut Vec<Effect>) -> Self {
-        let waits = start.wait_for_peer && start.config.is_some();
+        let waits = start.wait_for_peer == Some(true) && start.config.is_some();
         Self {
             config: start.config,
             now,
@@ -92,6 +94,7 @@ impl Site {
             stored_format: 0,
             proposed: None,
             check: startup::Check::NotBegun(start.origin),
+            waits_once_paired: start.wait_for_peer.is_none(),
             began_empty: false,
             service: if waits {
                 Service::WaitingForPeer

@@ -49,7 +49,7 @@ impl Resolver {
             secondary_token: self.site_token("site_secondary_token")?,
             tls,
             tls_server_name: self.keys.site_tls_server_name.clone().map(|name| name.0),
-            wait_for_peer: *self.keys.site_wait_for_peer.get_or_insert(false),
+            wait_for_peer: self.keys.site_wait_for_peer,
         }))
     }
 

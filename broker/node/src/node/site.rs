@@ -32,7 +32,7 @@ const POLL_MS: u64 = 250;
 pub(super) struct SiteHost {
     config: Option<Config>,
     seed: u64,
-    waits_for_peer: bool,
+    waits_for_peer: Option<bool>,
     origin: Origin,
     addresses: Vec<String>,
     profile: Option<Profile>,
@@ -86,8 +86,9 @@ impl Node {
         (self.site.config, self.site.seed) = (Some(config), seed);
     }
 
-    /// Makes a restarted primary site wait for the other site or an operator before it serves.
-    pub fn set_wait_for_peer(&mut self, waits: bool) {
+    /// Makes a restarted primary site wait for the other site or an operator before it serves. `None`: once it has a
+    /// standby site.
+    pub fn set_wait_for_peer(&mut self, waits: Option<bool>) {
         self.site.waits_for_peer = waits;
     }
 
@@ -157,13 +158,14 @@ impl Node {
 
     pub(super) fn begin_site(&mut self, epoch: Epoch, now: Now) {
         let (last, _, committed, _) = self.quorum.positions();
+        let is_restart = self.site.origin != Origin::RunningSite;
         let start = Start {
             config: self.site.config.clone(),
             epoch,
             committed: Position::new(epoch.0, committed.0),
             history: self.quorum.history().clone(),
             seed: self.site.seed ^ epoch.0.rotate_left(32),
-            wait_for_peer: self.site.waits_for_peer && self.site.origin != Origin::RunningSite,
+            wait_for_peer: self.site.waits_for_peer.map(|waits| waits && is_restart),
             origin: self.site.origin,
         };
         // Only voter sets can be uncommitted at this point, and their content is never copied.

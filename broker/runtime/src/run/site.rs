@@ -32,7 +32,6 @@ pub(super) struct SiteIo {
     present_addresses: Vec<String>,
     peer_addresses: Vec<String>,
     is_linked: bool,
-    waits_for_peer: bool,
     volume_bytes: u64,
     /// The role that was last reported as the reason for closed client ports.
     held_as: Option<Role>,
@@ -85,7 +84,6 @@ impl Engine {
         };
         self.node.configure_site(settings, rand::random());
         self.node.set_wait_for_peer(site.wait_for_peer);
-        self.site.waits_for_peer = site.wait_for_peer;
         self.site.link = link;
         self.site.volume_bytes = super::machine::disk_bytes(&config.directory).unwrap_or(u64::MAX);
         let own = MemberInfo {
@@ -165,8 +163,13 @@ impl Engine {
     /// The error for a request that needs the broker, while this node does not accept one.
     pub(super) fn not_serving(&self) -> AdminError {
         self.held_as().map_or_else(AdminError::no_master, |role| {
+            let remedy = if role == Role::Primary {
+                "if that one was not promoted, run `replicamq site resume`"
+            } else {
+                "use the primary site, or see `replicamq site status`"
+            };
             AdminError::Refused(format!(
-                "{}, so it serves no clients: use the primary site, or see `replicamq site status`",
+                "{}, so it serves no clients: {remedy}",
                 closed_reason(role)
             ))
         })
@@ -196,8 +199,8 @@ impl Engine {
             self.publish_addresses();
         }
         // A primary site's short wait for an answer is part of its start, which is not complete until it serves.
-        let may_last =
-            |role: &Role| *role != Role::Primary || self.site.waits_for_peer || is_linked;
+        let waits = self.node.site().is_some_and(Site::waits_indefinitely);
+        let may_last = |role: &Role| *role != Role::Primary || waits || is_linked;
         let held_as = self.held_as().filter(may_last);
         if std::mem::replace(&mut self.site.held_as, held_as) == held_as {
             return;

@@ -61,7 +61,7 @@ enum Task {
 #[derive(Debug, Default)]
 pub(crate) struct Host {
     pub(crate) config: Option<Config>,
-    pub(crate) wait_for_peer: bool,
+    pub(crate) wait_for_peer: Option<bool>,
     pub(crate) local: Local,
     pub(crate) disk: Disk,
     pub(crate) site: Option<Site>,
@@ -120,6 +120,7 @@ impl Pair {
                     addresses: vec![format!("tcp://{name}")],
                     ..Local::default()
                 },
+                wait_for_peer: Some(false),
                 ..Host::default()
             });
         Self {

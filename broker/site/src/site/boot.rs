@@ -4,7 +4,7 @@ use bytes::Bytes;
 use replicamq_core::site::{FORMAT_KEY, RECORD_KIND, RESTORED_KEY, STAMP_KEY};
 use replicamq_core::{DISCARDED_ON_RESTORE, KEYSPACE_FORMAT, LoadRequest};
 
-use super::{LOAD_TOKEN, Service, Site};
+use super::{LOAD_TOKEN, Site};
 use crate::stream::Stream;
 use crate::{DamagedRecord, Effect, Promotion, RECORD_KEY, Record, Role, inspect};
 
@@ -193,14 +193,7 @@ impl Site {
 
     fn resume_role(&mut self, out: &mut Vec<Effect>) {
         self.role_changed(out);
-        if self.service == Service::WaitingForPeer {
-            let text = "client ports stay closed until the other site answers (site_wait_for_peer); \
-                        if it was not promoted, `replicamq site resume` opens them";
-            out.push(Effect::Note {
-                is_warning: true,
-                text: text.to_owned(),
-            });
-        }
+        self.log_wait(out);
         self.begin_check();
         match self.role() {
             Role::Primary | Role::Demoted if self.is_stored => self.lead(out),

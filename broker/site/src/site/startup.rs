@@ -5,7 +5,7 @@ use crate::peer::PeerState;
 use crate::record::is_same_pair;
 use crate::{Effect, Origin, Role};
 
-/// The time that a known peer has to answer.
+/// The time that a known peer has to answer, before the site reports its wait or gives it up.
 const PAIRED_WAIT_MS: u64 = 10_000;
 
 /// A store that has never met a peer is usually new, but may have been wiped or restored.
@@ -57,6 +57,7 @@ impl Site {
         } else if matches!(self.check, Check::Waiting { until_ms } if self.now.monotonic_ms >= until_ms)
         {
             self.end_check(Check::Unanswered);
+            self.log_wait(out);
             if self.is_unconfirmed() {
                 let text = "the other site has not answered, so this site serves clients without knowing whether that one was promoted";
                 out.push(Effect::Note {
@@ -67,11 +68,32 @@ impl Site {
         }
     }
 
-    pub(super) fn end_check(&mut self, outcome: Check) {
+    pub(super) fn end_check(&mut self, mut outcome: Check) {
         if matches!(self.check, Check::Waiting { .. }) && self.service == Service::WaitingForPeer {
-            self.service = Service::Closed;
+            if self.waits_once_paired && self.paired().is_some() {
+                outcome = Check::Done;
+            } else {
+                self.service = Service::Closed;
+            }
         }
         self.check = outcome;
+    }
+
+    /// Whether this site waits for the other site or an operator beyond the brief check at its start.
+    #[must_use]
+    pub fn waits_indefinitely(&self) -> bool {
+        self.service == Service::WaitingForPeer && !matches!(self.check, Check::Waiting { .. })
+    }
+
+    pub(super) fn log_wait(&self, out: &mut Vec<Effect>) {
+        if self.waits_indefinitely() {
+            let text = "client ports stay closed until the other site answers; \
+                        if it was not promoted, `replicamq site resume` opens them";
+            out.push(Effect::Note {
+                is_warning: true,
+                text: text.to_owned(),
+            });
+        }
     }
 
     pub(super) fn is_unconfirmed(&self) -> bool {

@@ -85,7 +85,7 @@ fn after_data_loss(is_empty: bool) -> Pair {
     pair.produce(EAST);
     pair.run(1_000);
     pair.hosts[EAST].disk = if is_empty { Disk::default() } else { older };
-    pair.hosts[EAST].wait_for_peer = true;
+    pair.hosts[EAST].wait_for_peer = None;
     pair.restart(EAST);
     pair.connect();
     pair
@@ -121,20 +121,39 @@ fn an_operator_can_prefer_the_older_primary() {
 
 #[test]
 fn a_waiting_primary_serves_only_if_it_was_not_replaced() {
-    for is_replaced in [false, true] {
+    for (is_replaced, setting) in [
+        (false, None),
+        (true, None),
+        (false, Some(true)),
+        (true, Some(true)),
+    ] {
         let mut pair = Pair::attached();
-        pair.hosts[EAST].wait_for_peer = true;
+        pair.hosts[EAST].wait_for_peer = setting;
         pair.restart(EAST);
         if is_replaced {
             pair.expect_done(WEST, Request::Promote);
         }
-        pair.run(1_000);
+        pair.run(15_000);
         assert!(!pair.hosts[EAST].is_open);
+        assert!(pair.site(EAST).waits_indefinitely());
         pair.connect();
         assert_eq!(pair.hosts[EAST].is_open, !is_replaced);
         assert_eq!(pair.site(EAST).role() == Role::Superseded, is_replaced);
         assert_eq!(pair.epochs.len(), 2);
     }
+}
+
+#[test]
+fn by_default_a_primary_without_a_standby_site_does_not_wait() {
+    let mut pair = Pair::attached();
+    pair.hosts[EAST].wait_for_peer = None;
+    pair.restart(EAST);
+    pair.expect_done(EAST, Request::Resume);
+    assert!(pair.hosts[EAST].is_open);
+    pair.expect_done(EAST, Request::Detach);
+    pair.restart(EAST);
+    pair.run(3_000);
+    assert!(pair.hosts[EAST].is_open);
 }
 
 #[test]

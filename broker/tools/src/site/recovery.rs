@@ -115,8 +115,8 @@ fn consequences(site: &SiteStatus) -> Vec<String> {
 
 /// Let a restarted primary serve clients without having heard from its standby site.
 ///
-/// A primary waits for this with `site_wait_for_peer`, or if it has lost its store. Make sure that the other site was not promoted, or both
-/// sites will serve clients.
+/// A primary waits for this if it cannot reach its standby site after a restart, or if it has lost data.
+/// Make sure that the other site was not promoted, or both sites will serve clients.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:

@@ -42,7 +42,7 @@ impl World {
             process
                 .node
                 .configure_site(host.config.clone(), self.random.number());
-            process.node.set_wait_for_peer(host.waits_for_peer);
+            process.node.set_wait_for_peer(Some(host.waits_for_peer));
         }
     }
 

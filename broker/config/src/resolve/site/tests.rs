@@ -35,7 +35,7 @@ fn peers_are_a_list_or_a_string_with_optional_ports() {
         let peers: Vec<_> = site.peers.iter().map(Address::authority).collect();
         assert_eq!(peers, ["a:61620", "b:7", "[::1]:61620"]);
         assert_eq!(site.bind, Some(Address::new("0.0.0.0", 61620)));
-        assert_eq!((site.role, site.wait_for_peer), (SiteRole::Standby, false));
+        assert_eq!((site.role, site.wait_for_peer), (SiteRole::Standby, None));
     }
 }
 
