@@ -23,7 +23,14 @@ impl ChangeHistoryResponse {
         self.replayed_before = self.replayed_before.saturating_add(step.replayed_before);
         self.without_body = self.without_body.saturating_add(step.without_body);
         self.trimmed = self.trimmed.saturating_add(step.trimmed);
+        self.is_shortened |= step.is_shortened;
         self.next = step.next;
+    }
+
+    /// Whether a complete replay has found nothing, in a history that has lost entries.
+    #[must_use]
+    pub fn is_too_late(&self) -> bool {
+        self.is_shortened && self.selected() == 0
     }
 
     /// All entries that the filter has selected so far.

@@ -102,9 +102,11 @@ settings! {
     temporary: bool => temporary, "false", "tempQueue tempTopic";
     /// Delete a destination that has been empty and unused for this long; 0 means never
     forget_after: Interval => forget_after_ms, r#""10m""#, "inactiveTimeoutBeforeGC";
-    /// Keep the finished messages of queues and durable subscriptions for this long, to find and replay them; 0 means no history
+    /// Keep the finished messages of queues and durable subscriptions for this long, to find and replay them.
+    /// Unless it is set, only those that an operator purges or deletes are kept, for a day; an explicit 0 keeps nothing
     history: Interval => history_ms, r#""0ms""#, "";
-    /// The size of each destination's history, beyond which its oldest entries are deleted; 0 means no limit
+    /// The size of each destination's history, beyond which its oldest entries are deleted; 0 means no limit.
+    /// Unless it is set, the messages that an operator purges or deletes do not count
     history_bytes_max: Bytes => history_bytes_max, r#""1GiB""#, "";
     /// Keep the bodies in history; a replay needs them
     history_bodies: bool => history_bodies, "true", "";

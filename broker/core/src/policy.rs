@@ -4,6 +4,7 @@ pub(crate) mod advisories;
 pub(crate) mod eviction;
 pub mod explain;
 pub(crate) mod forward;
+mod history;
 pub(crate) mod letters;
 pub(crate) mod pending_max;
 pub(crate) mod permission;
@@ -84,6 +85,11 @@ settings! {
         /// Whether a message that a JMS client rejects as a duplicate is dead-lettered instead of redelivered.
         /// Unless a rule sets it, that happens at the third rejection by a client whose check cannot be passed.
         dead_letter_duplicates: bool = false;
+        /// How long the finished messages of queues and durable subscriptions are kept; 0: not at all. Unless a rule
+        /// sets it, those that an operator removes are kept for a day.
+        history_ms: u64 = 0;
+        /// The size of one destination's history; 0: no limit. Operators' removals count only if a rule sets it.
+        history_bytes_max: u64 = 1 << 30;
     }
     /// Whether the rule is for temporary destinations instead of named ones.
     temporary: bool = false;
@@ -126,10 +132,6 @@ settings! {
     /// One without messages and consumers that nobody has used for so long is forgotten; 0: never.
     /// Queues that a virtual topic feeds never are, if no rule says anything else.
     forget_after_ms: u64 = 600_000;
-    /// How long the finished messages of queues and durable subscriptions are kept; 0: not at all.
-    history_ms: u64 = 0;
-    /// The size of one destination's history; 0: no limit.
-    history_bytes_max: u64 = 1 << 30;
     /// History includes the bodies.
     history_bodies: bool = true;
     /// Of a topic: what is sent to it also goes to each queue `Consumer.ANY.NAME`. Topics under
@@ -401,14 +403,6 @@ impl Policies {
         let set = rules.filter_map(|rule| rule.settings.abort_slow_after_ms);
         set.chain([self.usual.abort_slow_after_ms])
             .any(|after_ms| after_ms > 0)
-    }
-
-    pub(crate) fn has_history(&self) -> bool {
-        let set = self
-            .rules
-            .iter()
-            .filter_map(|rule| rule.settings.history_ms);
-        set.chain([self.usual.history_ms]).any(|ms| ms > 0)
     }
 
     /// The patterns of the destinations that forward messages and also keep them.

@@ -112,6 +112,8 @@ pub struct Node {
     enforced: Option<StoredDefinitions>,
     /// See [`Node::set_disk_shortage`].
     disk_shortage: Option<replicamq_core::DiskShortage>,
+    /// See [`Node::set_disk_low`].
+    is_disk_low: bool,
     quorum_effects: Vec<replicamq_quorum::Effect>,
     broker_effects: Vec<replicamq_core::Effect>,
 }
@@ -134,6 +136,7 @@ impl Node {
             formats: format::MemberFormats::default(),
             enforced: Some(StoredDefinitions::default()),
             disk_shortage: None,
+            is_disk_low: false,
             quorum_effects: Vec::new(),
             broker_effects: Vec::new(),
         }
@@ -455,6 +458,7 @@ impl Node {
                 }));
                 self.apply_cluster_format();
                 self.set_disk_shortage(self.disk_shortage);
+                self.set_disk_low(self.is_disk_low);
                 effects.push(Effect::Serve { epoch });
             }
             Err(error) => effects.push(Effect::Unreadable {

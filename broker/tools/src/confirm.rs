@@ -26,7 +26,13 @@ impl Confirm {
         self.action(&format!("Delete {what}"), access)
     }
 
-    /// The same for any action, which is named in the imperative.
+    /// Like [`Self::deletion`], for messages that history does not keep.
+    pub(crate) fn final_deletion(self, what: &str, access: &Access) -> anyhow::Result<()> {
+        terminal::remark("This cannot be undone.");
+        self.deletion(what, access)
+    }
+
+    /// Asks about any action, which is named in the imperative.
     pub(crate) fn action(self, action: &str, access: &Access) -> anyhow::Result<()> {
         // The node may come from a saved context, so the question names it.
         self.question(&format!("{action} on {}?", access.address.authority()))

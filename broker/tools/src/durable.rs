@@ -177,7 +177,7 @@ async fn delete(args: DeleteArgs) -> anyhow::Result<()> {
     if !dry_run {
         undo.confirm(
             confirm,
-            &format!("subscription {name} and its messages"),
+            (&format!("subscription {name} and its messages"), false),
             client.access(),
         )?;
     }

@@ -33,7 +33,7 @@ pub enum Request {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Operator {
     pub user: String,
-    /// Identifies a purge or a deletion in all its steps; 0 if it has no number.
+    /// Identifies a purge or a deletion in all its steps. With 0, only a policy makes history record it.
     pub operation: u64,
 }
 
@@ -113,13 +113,15 @@ pub struct Located {
 #[derive(Debug, Clone, Default)]
 pub struct Outline {
     pub segments: Vec<(Range<u64>, Segment)>,
-    /// Later entries have this position or a higher one.
+    /// Later entries have this position or a higher one, except those of a purge or deletion that has begun.
     pub end: u64,
-    /// 0 if nothing is recorded.
+    /// 0 if at most operators' removals are recorded.
     pub retention_ms: u64,
     pub has_bodies: bool,
     /// Entries of a deleted backlog or of a very large acknowledgement are still being written.
     pub is_incomplete: bool,
+    /// Entries of some destination were deleted early, and would not have expired yet.
+    pub is_shortened: bool,
     /// Whether the queue or topic itself exists.
     pub exists: bool,
 }

@@ -45,11 +45,29 @@ fn client_deliveries(failure: &str) -> Option<u32> {
     rest.split_once(']')?.0.parse().ok()
 }
 
+/// Whether the messages are deleted because a client or an operator asks for it.
+fn is_deletion(reason: RemovalReason) -> bool {
+    matches!(
+        reason,
+        RemovalReason::Purged | RemovalReason::QueueDeleted | RemovalReason::DurableDeleted
+    )
+}
+
 impl Broker {
+    /// While this is set, history gives up its space, so that it is not the cause of a shortage that blocks producers.
+    pub fn set_disk_low(&mut self, is_low: bool) {
+        self.history.is_disk_low = is_low;
+    }
+
+    fn lacks_disk_for_history(&self) -> bool {
+        self.history.is_disk_low || self.flow.disk_shortage.is_some()
+    }
+
     pub fn history_outline(&self, address: Address<'_>) -> Outline {
+        let policy = self.limits.policies.of(address);
         let mut outline = self
             .history
-            .outline(&address.to_string(), &self.limits.policies.of(address));
+            .outline(&address.to_string(), &policy, self.now_ms);
         let target = self.named_target(address.kind, address.name);
         outline.exists = target.is_some();
         let is_session = target.is_some_and(|it| self.is_hidden(it));
@@ -73,11 +91,40 @@ impl Broker {
         self.history.is_enabled
     }
 
+    /// Whether a policy makes the feed record all its finished messages.
     #[inline]
     pub(super) fn has_history(&self, key: Key<Feed>) -> bool {
         self.records_history()
-            && self.feeds[key].policy.history_ms > 0
-            && !matches!(self.feeds[key].owner, Owner::Shared(_))
+            && self.feeds[key].policy.history_ms() > 0
+            && self.may_have_history(key)
+    }
+
+    /// Whether the messages that leave the feed for this reason, in the current request, get entries.
+    #[inline]
+    pub(super) fn is_recorded(&self, key: Key<Feed>, reason: RemovalReason) -> bool {
+        if self.history.operator.operation != 0 && is_deletion(reason) {
+            self.obstacle_to_recording(key).is_none()
+        } else {
+            self.has_history(key)
+        }
+    }
+
+    /// The reason why an operator's removal from the feed would get no entries.
+    pub(super) fn obstacle_to_recording(&self, key: Key<Feed>) -> Option<&'static str> {
+        if !self.may_have_history(key) {
+            Some("the type of the destination, which has no history")
+        } else if self.feeds[key].policy.retention_ms(true) == 0 {
+            Some("the policy, which turns history off")
+        } else {
+            self.lacks_disk_for_history()
+                .then_some("the lack of disk space")
+        }
+    }
+
+    fn may_have_history(&self, key: Key<Feed>) -> bool {
+        let feed = &self.feeds[key];
+        !matches!(feed.owner, Owner::Shared(_))
+            && !feed.is_mqtt()
             && self
                 .target_of(Source::Feed(key))
                 .is_some_and(|it| !self.is_temporary(it))
@@ -93,7 +140,7 @@ impl Broker {
         message.sent_by = Some(party(&self.clients.connections[connection]).into());
         if let Target::Topic(key) = target
             && let topic = &self.topics[key]
-            && topic.policy.history_ms > 0
+            && topic.policy.history_ms() > 0
             && topic.policy.history_bodies
             && topic.durables.len().saturating_sub(1) * message.body.len() > COPIED_BYTES_MAX
         {
@@ -116,7 +163,7 @@ impl Broker {
         origin.source = self.address(Target::Queue(key)).to_string();
     }
 
-    /// The feed must have history.
+    /// The feed must record this removal.
     pub(super) fn add_to_history(&mut self, key: Key<Feed>, entry: &Entry, removal: Removal) {
         let (destination, mut ending) = self.ending(key, removal);
         ending.deliveries = entry.deliveries;
@@ -144,14 +191,11 @@ impl Broker {
     fn ending(&self, key: Key<Feed>, removal: Removal) -> (String, Ending) {
         let consumer = removal.by.and_then(|it| self.clients.subscriptions.get(it));
         let bridge = consumer.and_then(|it| self.network.streams.get(it.stream?));
-        let is_requested = matches!(
-            removal.reason,
-            RemovalReason::Acknowledged
-                | RemovalReason::Moved
-                | RemovalReason::Purged
-                | RemovalReason::QueueDeleted
-                | RemovalReason::DurableDeleted
-        );
+        let is_requested = is_deletion(removal.reason)
+            || matches!(
+                removal.reason,
+                RemovalReason::Acknowledged | RemovalReason::Moved
+            );
         // The client whose command is running may have closed its consumer before the commit.
         let client = consumer
             .map(|it| it.connection)
@@ -177,7 +221,7 @@ impl Broker {
                 .unwrap_or_default(),
             ..Ending::default()
         };
-        if is_requested && removal.reason.is_discard() {
+        if is_deletion(removal.reason) {
             ending.operation = *operation;
         }
         if removal.cause.is_some() || removal.reason == RemovalReason::Rejected {
@@ -202,9 +246,9 @@ impl Broker {
         (self.address(target).to_string(), ending)
     }
 
-    /// Keeps the messages of a feed that is about to be deleted, if it has history.
+    /// Keeps the messages of a feed that is about to be deleted, if that is recorded.
     pub(super) fn keep_backlog(&mut self, key: Key<Feed>, reason: RemovalReason) {
-        if !self.has_history(key) {
+        if !self.is_recorded(key, reason) {
             return;
         }
         let (feed, removal) = (&self.feeds[key], Removal::new(reason));
@@ -276,7 +320,7 @@ impl Broker {
     /// The part of the store that history may use once `freed` bytes of messages are gone.
     pub(super) fn history_space(&self, freed: u64) -> u64 {
         match self.limits.store_bytes_max {
-            _ if self.flow.disk_shortage.is_some() => 0,
+            _ if self.lacks_disk_for_history() => 0,
             0 => u64::MAX,
             limit => limit.saturating_sub(self.stored_bytes().saturating_sub(freed)),
         }
@@ -300,9 +344,7 @@ impl Broker {
 
     /// Ends a step of a purge.
     pub(super) fn fit_history(&mut self, key: Key<Feed>) {
-        if let Some(target) = self.target_of(Source::Feed(key))
-            && self.has_history(key)
-        {
+        if let Some(target) = self.target_of(Source::Feed(key)) {
             self.trim_history_of(&self.address(target).to_string());
             self.shrink_history();
         }
@@ -356,6 +398,7 @@ impl Broker {
     }
 
     fn move_backlog_page(&mut self, pairs: Vec<(Bytes, Bytes)>, more: bool) {
+        let has_disk = !self.lacks_disk_for_history();
         let encoder = &mut self.outbox.encoder;
         let (number, mut backlog) = self
             .history
@@ -363,15 +406,19 @@ impl Broker {
             .take_oldest(encoder)
             .expect("it was being read");
         let (log, destination) = (backlog.source(), backlog.destination.clone());
-        let mut page = read_log(log, pairs, &encoder.bodies);
-        let end = page
-            .last()
-            .filter(|_| more)
-            .map_or(backlog.to, |(sequence, ..)| sequence + 1);
-        backlog.retain_pending(&mut page);
-        if let Ok(address) = Address::parse(&backlog.destination, usize::MAX) {
-            let policy = self.limits.policies.of(address);
-            for (.., message) in page.into_iter().filter(|_| policy.history_ms > 0) {
+        let policy = Address::parse(&destination, usize::MAX)
+            .map(|it| self.limits.policies.of(it))
+            .ok()
+            .filter(|it| has_disk && it.retention_ms(backlog.ending.is_removal()) > 0);
+        // If history does not take the rest, it is deleted at once.
+        let mut end = backlog.to;
+        if let Some(policy) = policy {
+            let mut page = read_log(log, pairs, &encoder.bodies);
+            if let Some((sequence, ..)) = page.last().filter(|_| more) {
+                end = sequence + 1;
+            }
+            backlog.retain_pending(&mut page);
+            for (.., message) in page {
                 self.history.append(
                     &backlog.destination,
                     &policy,

@@ -74,6 +74,7 @@ mod topic_spill;
 mod transaction;
 mod turns;
 mod typed;
+mod undo;
 mod virtual_naming;
 mod virtual_topic;
 mod watermark;

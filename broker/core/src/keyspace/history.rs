@@ -96,7 +96,8 @@ pub struct Segment {
     /// Applies if the destination's policy has no history any more.
     #[prost(uint64, tag = "7")]
     pub retention_ms: u64,
-    /// Release 0.4.0 ignores this field and the following one.
+    /// If it is not empty, the segment outlasts those without operations. Release 0.4.0 ignores this field and the
+    /// following one.
     #[prost(message, repeated, tag = "8")]
     pub operations: Vec<Share>,
     /// A replay has yet to send some of the entries. Until this time, only a disk shortage deletes them.

@@ -2,6 +2,9 @@
 //!
 //! Only the summaries of segments stay in memory. Entries are encoded when their batch is taken, because only then is
 //! its remaining capacity known.
+//!
+//! The entries of operators' purges and deletions, the *removals*, get segments of their own, which are the last to be
+//! deleted for lack of space.
 
 pub(crate) mod deleted;
 pub(crate) mod index;
@@ -24,7 +27,7 @@ use self::pending::{Pending, without_body};
 use crate::history::{Located, Operator, Outline, Summary, Totals, ids};
 use crate::keyspace::history::{
     BACKLOG_KIND, COUNTERS_KIND, Counters, ENTRY_KIND, Ending, Entry, INDEX_BITS, SEGMENT_KIND,
-    Segment, index_key,
+    Segment, Share, index_key,
 };
 use crate::keyspace::{Damage, NUMBER_MAX, parse_wide, wide_key};
 use crate::policy::Policy;
@@ -34,13 +37,18 @@ use crate::state::body::{Bodies, external_bytes};
 /// A segment holds this fraction of its policy's time and size.
 const SEGMENTS: u64 = 16;
 const SEGMENT_BYTES_MAX: u64 = 256 << 20;
+/// From this number of segments on, a destination's other entries may join a segment of removals. Frequent small
+/// removals would otherwise begin two segments each.
+const SEPARATE_SEGMENTS_MAX: usize = 256;
 /// The keys, the index and a typical ending.
 pub(crate) const ENTRY_OVERHEAD_BYTES: usize = 160;
 
 #[derive(Debug, Default)]
 pub(crate) struct History {
-    /// Some policy keeps history.
+    /// Some policy keeps more than removals.
     pub(crate) is_enabled: bool,
+    /// Producers would soon be blocked for lack of disk space.
+    pub(crate) is_disk_low: bool,
     /// The administrator whose request is being executed.
     pub(crate) operator: Operator,
     /// The cause of the dead letter that was made last.
@@ -55,6 +63,8 @@ pub(crate) struct History {
     segments: BTreeMap<u64, Segment>,
     /// The numbers of each destination's segments, oldest first.
     destinations: BTreeMap<String, VecDeque<u64>>,
+    /// The order in which segments give up their space: whether each has removals, and its number.
+    eviction_order: BTreeSet<(bool, u64)>,
     entries: u64,
     bytes: u64,
     counters: Counters,
@@ -77,16 +87,35 @@ fn positions(number: u64, segment: &Segment) -> Range<u64> {
 impl History {
     /// Trimming frees space in steps of this size.
     fn segment_bytes(&self, policy: &Policy) -> u64 {
-        let limits = [policy.history_bytes_max, self.space_max].into_iter();
+        let limits = [policy.history_bytes_max(), self.space_max].into_iter();
         let shares = limits.filter(|it| *it > 0).map(|it| it.div_ceil(SEGMENTS));
         shares.fold(SEGMENT_BYTES_MAX, u64::min)
     }
 
     fn accepts(&self, segment: &Segment, policy: &Policy, ending: &Ending) -> bool {
+        let retention_ms = policy.retention_ms(ending.is_removal());
         segment.length >> INDEX_BITS == 0
             && segment.bytes < self.segment_bytes(policy)
-            && ending.time_ms.saturating_sub(segment.first_ms) <= policy.history_ms / SEGMENTS
+            && ending.time_ms.saturating_sub(segment.first_ms) <= retention_ms / SEGMENTS
             && segment.can_count(ending.operation)
+    }
+
+    /// The existing segment that takes an entry, if any.
+    fn open_segment(&self, destination: &str, policy: &Policy, ending: &Ending) -> Option<u64> {
+        let numbers = self.destinations.get(destination)?;
+        let mut newest_first = numbers.iter().rev().map(|it| (*it, &self.segments[it]));
+        let open = if ending.is_removal() {
+            // A purge returns to its segment if acknowledgements have begun a later one.
+            let found = newest_first.find(|(_, it)| it.has_removals());
+            found.filter(|(number, it)| {
+                numbers.back() == Some(number) || it.share(ending.operation).is_some()
+            })
+        } else {
+            let last = newest_first.next();
+            last.filter(|(_, it)| !it.has_removals() || numbers.len() >= SEPARATE_SEGMENTS_MAX)
+        };
+        let (number, segment) = open?;
+        self.accepts(segment, policy, ending).then_some(number)
     }
 
     pub(crate) fn restore(&mut self, key: &[u8], value: Bytes) -> Result<(), Damage> {
@@ -132,6 +161,7 @@ impl History {
             .entry(segment.destination.clone())
             .or_default()
             .push_back(number);
+        self.eviction_order.insert((segment.has_removals(), number));
         self.segments.insert(number, segment);
     }
 
@@ -154,19 +184,20 @@ impl History {
         } else {
             Arc::new(without_body(&message))
         };
-        let last = self
-            .destinations
-            .get(destination)
-            .and_then(VecDeque::back)
-            .copied();
-        let open = last.filter(|it| self.accepts(&self.segments[it], policy, &ending));
+        let open = self.open_segment(destination, policy, &ending);
         let number = open.unwrap_or_else(|| {
             let number = self.next_number();
+            let share = ending.is_removal().then_some(Share {
+                operation: ending.operation,
+                waiting: 0,
+                trimmed: 0,
+            });
             self.add_segment(
                 number,
                 Segment {
                     destination: destination.to_owned(),
                     first_ms: ending.time_ms,
+                    operations: Vec::from_iter(share),
                     ..Segment::default()
                 },
             );
@@ -179,7 +210,7 @@ impl History {
         segment.bytes += bytes;
         segment.first_ms = segment.first_ms.min(ending.time_ms);
         segment.last_ms = segment.last_ms.max(ending.time_ms);
-        segment.retention_ms = policy.history_ms;
+        segment.retention_ms = policy.retention_ms(ending.is_removal());
         segment.count(&ending);
         self.entries += 1;
         self.bytes += bytes;
@@ -277,7 +308,7 @@ impl History {
         }
     }
 
-    pub(crate) fn outline(&self, destination: &str, policy: &Policy) -> Outline {
+    pub(crate) fn outline(&self, destination: &str, policy: &Policy, now_ms: u64) -> Outline {
         let numbers = self.destinations.get(destination).into_iter().flatten();
         let segments: Vec<_> = numbers
             .map(|it| {
@@ -290,10 +321,10 @@ impl History {
         Outline {
             end: segments.last().map_or(1, |(positions, _)| positions.end),
             segments,
-            retention_ms: policy.history_ms,
+            retention_ms: policy.history_ms(),
             has_bodies: policy.history_bodies,
-            is_incomplete: self.is_behind()
-                || self.deleted.iter().any(|it| it.destination == destination),
+            is_incomplete: self.is_behind() || self.deleted.has(destination),
+            is_shortened: now_ms < self.counters.shortened_until_ms,
             exists: false,
         }
     }

@@ -12,6 +12,12 @@ impl Node {
         self.with_broker(|broker, _| broker.set_disk_shortage(shortage));
     }
 
+    /// Makes history give up its space while a shortage is near.
+    pub fn set_disk_low(&mut self, is_low: bool) {
+        self.is_disk_low = is_low;
+        self.with_broker(|broker, _| broker.set_disk_low(is_low));
+    }
+
     /// Whether this node's own disk is short of space, which limits a log that has no store.
     pub fn set_short_of_space(&mut self, is_short: bool) {
         self.quorum.set_short_of_space(is_short);

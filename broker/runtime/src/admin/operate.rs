@@ -5,7 +5,7 @@ use replicamq_core::admin::{Request, Response};
 use replicamq_core::history::Operator;
 use replicamq_core::{Action, Operation, Progress};
 use replicamq_proto::admin::v1 as wire;
-use replicamq_proto::steps::Steps;
+use replicamq_proto::steps::{Steps, new_operation_number};
 
 use super::audit::{Audit, custom, view};
 use super::dispatch::to_completion;
@@ -13,10 +13,14 @@ use super::inspect::mismatched;
 use super::{AdminError, AdminHandle, Role};
 
 impl AdminHandle {
+    /// An `operation` of 0 gets a number, without which it could not be undone.
     pub(super) fn operator(&self, operation: u64) -> Operator {
         Operator {
             user: self.caller.principal.name.clone(),
-            operation,
+            operation: match operation {
+                0 => new_operation_number(),
+                given => given,
+            },
         }
     }
 

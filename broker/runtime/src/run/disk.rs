@@ -33,6 +33,8 @@ pub(super) struct DiskWatch {
 struct Others {
     /// Every quorum includes a member that is short of space.
     block: bool,
+    /// Every quorum includes a member that is low on space.
+    are_low: bool,
     /// A replica to hand over to, if the others form a quorum with ample space.
     successor: Option<NodeId>,
 }
@@ -59,8 +61,10 @@ impl Others {
         let ample: Vec<_> = ample.collect();
         let heaviest = ample.iter().max_by_key(|(_, member)| member.weight);
         let quorum = majority(replicas);
+        let affects_every_quorum = |count| count > 0 && 1 + in_sync().count() - count < quorum;
         Self {
-            block: short > 0 && 1 + in_sync().count() - short < quorum,
+            block: affects_every_quorum(short),
+            are_low: affects_every_quorum(in_sync().count() - ample.len()),
             successor: heaviest
                 .filter(|_| ample.len() >= quorum)
                 .map(|(node, _)| (*node).clone()),
@@ -139,6 +143,8 @@ impl Engine {
             is_exhausted: pressure == Space::Exhausted || for_replicas,
         });
         self.node.set_disk_shortage(shortage);
+        self.node
+            .set_disk_low(pressure >= Space::Low || self.disk.others.are_low);
     }
 }
 
@@ -147,7 +153,7 @@ mod tests {
     use super::*;
 
     /// The view of node `a` in a cluster of three.
-    fn others(pressures: &[Space]) -> (bool, bool) {
+    fn view(pressures: &[Space]) -> Others {
         let members = ["b", "c"].iter().zip(pressures).map(|(name, pressure)| {
             let disk = DiskUsage {
                 is_low: *pressure >= Space::Low,
@@ -160,8 +166,18 @@ mod tests {
             };
             (NodeId::new(name), info)
         });
-        let others = Others::of(&members.collect(), &NodeId::new("a"), 3);
+        Others::of(&members.collect(), &NodeId::new("a"), 3)
+    }
+
+    fn others(pressures: &[Space]) -> (bool, bool) {
+        let others = view(pressures);
         (others.block, others.successor.is_some())
+    }
+
+    #[test]
+    fn one_low_replica_does_not_cost_the_history() {
+        assert!(!view(&[Space::Ample, Space::Short]).are_low);
+        assert!(view(&[Space::Low, Space::Short]).are_low);
     }
 
     #[test]

@@ -149,11 +149,9 @@ pub(crate) async fn purge(args: PurgeArgs) -> anyhow::Result<()> {
     let undo = Undo::plan(&client, subject, sums.map(|(count, _)| count)).await?;
     let mut recorded = None;
     if !args.dry_run {
-        if sums.is_some() || !is_selection {
-            let which = if is_selection { "the matching" } else { "all" };
-            let what = format!("{which} pending messages of {}", request.name);
-            undo.confirm(args.confirm, &what, client.access())?;
-        }
+        let which = if is_selection { "the matching" } else { "all" };
+        let what = format!("{which} pending messages of {}", request.name);
+        undo.confirm(args.confirm, (&what, is_selection), client.access())?;
         (request.dry_run, request.operation) = (false, undo.operation);
         sums = Some(purge_steps(&client, request, undo.after_failure()).await?);
         recorded = undo.recorded(&client).await;

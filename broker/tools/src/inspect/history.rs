@@ -260,7 +260,9 @@ async fn list(
             ));
         }
         if last.retention_ms == 0 {
-            lines.push("Nothing is being recorded: set the policy history.".to_owned());
+            lines.push(
+                "Consumed messages are not being recorded: set the policy history.".to_owned(),
+            );
         }
         lines
     })?;

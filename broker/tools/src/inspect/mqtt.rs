@@ -117,7 +117,7 @@ pub async fn mqtt(args: MqttArgs) -> anyhow::Result<()> {
             common,
         } => {
             let access = common.node.access()?;
-            confirm.deletion(&format!("session {client_id} and its messages"), &access)?;
+            confirm.final_deletion(&format!("session {client_id} and its messages"), &access)?;
             let request = DeleteMqttSessionRequest {
                 client_id: client_id.clone(),
             };

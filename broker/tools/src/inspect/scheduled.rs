@@ -105,7 +105,7 @@ pub async fn scheduled(args: ScheduledArgs) -> anyhow::Result<()> {
         } => {
             let access = common.node.access()?;
             if all {
-                confirm.deletion("all scheduled messages", &access)?;
+                confirm.final_deletion("all scheduled messages", &access)?;
             }
             let id = id.unwrap_or_default();
             let request = DeleteScheduledRequest { id, all };

@@ -177,9 +177,7 @@ impl Work {
             lines.extend(undo.prediction());
             return terminal::print(&lines);
         }
-        if selected.is_some() || !is_selection {
-            undo.confirm(confirm, &self.scope(), client.access())?;
-        }
+        undo.confirm(confirm, (&self.scope(), is_selection), client.access())?;
         self.request.operation = undo.operation;
         let mut tally = self.all_steps(client).await.inspect_err(|error| {
             let is_refusal = matches!(error.downcast_ref(), Some(AskError::Refused { .. }));

@@ -2,7 +2,7 @@
 //!
 //! A page at a time, each read of the store followed by one batch: a message is in one place or in the
 //! other, whenever the master dies. What a consumer has stays with it. Only all messages of a queue at
-//! once are deleted without being read.
+//! once are deleted without being read, and only if history does not keep them.
 
 use std::sync::Arc;
 
@@ -300,6 +300,12 @@ impl Broker {
             is_done: end >= operation.to,
             ..Progress::default()
         };
+        // A purge that reads the queue only for history empties it like one that does not.
+        let takes_expired = operation.action == Action::Delete
+            && operating.selector.is_none()
+            && operation.messages_max == u64::MAX
+            && !operation.dry_run
+            && self.is_recorded(key, RemovalReason::Purged);
         for entry in page {
             if self.is_batch_full() {
                 // One message may become many.
@@ -317,7 +323,7 @@ impl Broker {
             let selector = operating.selector.as_ref();
             let is_meant =
                 selector.is_none_or(|one| one.matches_message(&entry.message, redelivery));
-            if !is_meant || entry.is_expired(self.now_ms) {
+            if !is_meant || (entry.is_expired(self.now_ms) && !takes_expired) {
                 continue;
             }
             let stays = matches!(operation.action, Action::Copy { .. });
@@ -463,7 +469,7 @@ impl Broker {
         is_all
             && !self.is_temporary(Target::Queue(key))
             && !operation.dry_run
-            && !self.has_history(key)
+            && !self.is_recorded(key, RemovalReason::Purged)
             && feed.backlog.open().len() <= PURGE_OPEN_MAX
     }
 

@@ -479,7 +479,7 @@ impl Broker {
         removal: Removal,
     ) -> Safe {
         self.count_removal(removal, Source::Feed(key), &entry.message);
-        if self.has_history(key) {
+        if self.is_recorded(key, removal.reason) {
             self.add_to_history(key, entry, removal);
         }
         self.clients.crashes.forget(key, entry.sequence);

@@ -12,7 +12,7 @@ use crate::admin::{Failure, Request, Response};
 use crate::history::{self, Change, ENTRY_KIND, Entry, Replay};
 use crate::{Action, Command, ConnectionId, Limits, Operation, Settings};
 
-const DAY_MS: u64 = 86_400_000;
+pub(super) const DAY_MS: u64 = 86_400_000;
 
 fn recording() -> Limits {
     let settings = Settings {
@@ -26,7 +26,7 @@ fn recording() -> Limits {
     }
 }
 
-fn entries(harness: &Harness) -> Vec<(u64, Entry)> {
+pub(super) fn entries(harness: &Harness) -> Vec<(u64, Entry)> {
     let stored = harness.store.iter().filter(|(key, _)| key[0] == ENTRY_KIND);
     stored
         .map(|(key, value)| {
@@ -38,7 +38,7 @@ fn entries(harness: &Harness) -> Vec<(u64, Entry)> {
         .collect()
 }
 
-fn pass(harness: &mut Harness, ms: u64) {
+pub(super) fn pass(harness: &mut Harness, ms: u64) {
     for step_ms in [ms, 2_000, 2_000] {
         harness.run();
         harness.tick(harness.now_ms + step_ms);
@@ -46,7 +46,7 @@ fn pass(harness: &mut Harness, ms: u64) {
     harness.run();
 }
 
-fn change(harness: &mut Harness, change: Change) -> u64 {
+pub(super) fn change(harness: &mut Harness, change: Change) -> u64 {
     let positions = entries(harness)
         .iter()
         .map(|(position, _)| *position)
@@ -62,7 +62,7 @@ fn change(harness: &mut Harness, change: Change) -> u64 {
     token
 }
 
-fn replay(run: u64) -> Change {
+pub(super) fn replay(run: u64) -> Change {
     Change::Replay(Replay {
         queue: "q".to_owned(),
         user: String::new(),

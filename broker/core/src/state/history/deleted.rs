@@ -63,6 +63,10 @@ impl DeletedBacklogs {
         self.0.is_empty()
     }
 
+    pub(crate) fn has(&self, destination: &str) -> bool {
+        self.iter().any(|it| it.destination == destination)
+    }
+
     /// Oldest first.
     pub(crate) fn iter(&self) -> impl Iterator<Item = &DeletedBacklog> {
         self.0.values()

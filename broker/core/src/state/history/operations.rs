@@ -19,7 +19,19 @@ const OPERATIONS_MAX: usize = 16;
 /// How long an interrupted replay can be resumed without a loss.
 const PIN_MS: u64 = 3_600_000;
 
+impl Ending {
+    /// Whether an operator has purged or deleted the message.
+    pub(crate) fn is_removal(&self) -> bool {
+        self.operation != 0
+    }
+}
+
 impl Segment {
+    /// Whether it has entries of operators' purges or deletions.
+    pub fn has_removals(&self) -> bool {
+        !self.operations.is_empty()
+    }
+
     /// The counts of one purge or deletion, if it has entries here.
     pub fn share(&self, operation: u64) -> Option<&Share> {
         self.operations.iter().find(|it| it.operation == operation)
@@ -35,7 +47,7 @@ impl Segment {
     }
 
     pub(super) fn count(&mut self, ending: &Ending) {
-        if ending.operation == 0 {
+        if !ending.is_removal() {
             return;
         }
         let waiting = u32::from(ending.has_body);
@@ -98,7 +110,7 @@ impl History {
         found
     }
 
-    /// If new entries of this size would not all survive, returns the bytes that would, and the limit's name.
+    /// If new removals of this size would not all survive, returns the bytes that would, and the limit's name.
     /// `free` is the store's free space after their messages are gone.
     pub(crate) fn shortfall(
         &self,
@@ -110,11 +122,16 @@ impl History {
         let step = self.segment_bytes(policy);
         let numbers = self.destinations.get(destination);
         let last = numbers.and_then(|it| it.back());
-        let open = last.filter(|it| self.segments[it].bytes < step);
+        let open = last.filter(|it| {
+            let segment = &self.segments[it];
+            segment.has_removals() && segment.bytes < step
+        });
         let own = open.map_or(0, |it| self.segments[it].bytes);
-        let since_open = open.into_iter().flat_map(|it| self.segments.range(it..));
-        let all: u64 = since_open.map(|(_, it)| it.bytes).sum();
-        let policy_max = Some(policy.history_bytes_max).filter(|it| *it > 0);
+        let since_open = open
+            .into_iter()
+            .flat_map(|it| self.eviction_order.range((true, *it)..));
+        let all: u64 = since_open.map(|(_, it)| self.segments[it].bytes).sum();
+        let policy_max = Some(policy.history_limit(true)).filter(|it| *it > 0);
         [
             (policy_max.unwrap_or(u64::MAX), own, "history_bytes_max"),
             (free, all, "the free space in the store"),

@@ -5,7 +5,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use super::{History, positions};
 use crate::api::address::Address;
-use crate::keyspace::history::{SEGMENT_KIND, entry_keys};
+use crate::keyspace::history::{SEGMENT_KIND, Segment, entry_keys};
 use crate::keyspace::wide_key;
 use crate::policy::Policies;
 use crate::state::batch::BatchEncoder;
@@ -55,58 +55,76 @@ impl History {
         encoder: &mut BatchEncoder,
     ) {
         let policy = Address::parse(name, usize::MAX)
-            .ok()
-            .map(|it| policies.of(it))
-            .filter(|it| it.history_ms > 0);
-        let numbers = self.destinations.get(name).into_iter().flatten();
-        let mut bytes: u64 = numbers.map(|it| self.segments[it].bytes).sum();
-        while let Some(&number) = self.destinations.get(name).and_then(|it| it.front()) {
-            let oldest = self.segments.get_mut(&number).expect("it is listed");
-            oldest.retention_ms = policy
-                .as_ref()
-                .map_or(oldest.retention_ms, |it| it.history_ms);
-            let is_too_large = policy
-                .as_ref()
-                .is_some_and(|it| (1..bytes).contains(&it.history_bytes_max));
-            let is_kept =
-                !is_too_large && now_ms < oldest.last_ms.saturating_add(oldest.retention_ms);
-            if is_kept || now_ms < oldest.pinned_until_ms {
-                break;
-            }
-            bytes -= oldest.bytes;
-            self.delete_segment(number, encoder);
-        }
-    }
-
-    /// Deletes the oldest segments of all destinations until the rest fits. It spares those that are pinned at
-    /// `now_ms`, and the later ones of their destinations.
-    pub(crate) fn shrink_to(&mut self, bytes_max: u64, now_ms: u64, encoder: &mut BatchEncoder) {
-        let mut first = 0;
-        for _ in 0..STEP_MAX {
-            let is_over = self.bytes > bytes_max || self.segments.len() > SEGMENTS_MAX;
-            let next = self.segments.range(first..).next();
-            let Some((&number, segment)) = next.filter(|_| is_over) else {
-                return;
-            };
-            first = number + 1;
-            let is_oldest = self.destinations[&segment.destination].front() == Some(&number);
-            if is_oldest && segment.pinned_until_ms <= now_ms {
+            .map_or_else(|_| policies.usual(), |it| policies.of(it));
+        let mut bytes: u64 = self
+            .segments_of(name)
+            .filter(|(_, it)| policy.history_limit(it.has_removals()) > 0)
+            .map(|(_, it)| it.bytes)
+            .sum();
+        for has_removals in [false, true] {
+            while let Some(number) = self.oldest_of(name, has_removals) {
+                let oldest = self.segments.get_mut(&number).expect("it is listed");
+                if policy.history_ms() > 0 {
+                    oldest.retention_ms = policy.history_ms();
+                }
+                let is_too_large = (1..bytes).contains(&policy.history_limit(has_removals));
+                if !is_too_large && now_ms < oldest.last_ms.saturating_add(oldest.retention_ms) {
+                    break;
+                }
+                if now_ms < oldest.pinned_until_ms {
+                    // Removals do not pay for the entries that a replay protects.
+                    bytes = 0;
+                    break;
+                }
+                bytes = bytes.saturating_sub(oldest.bytes);
                 self.delete_segment(number, encoder);
             }
         }
     }
 
-    /// It must be the oldest of its destination.
+    /// Deletes the oldest segments of all destinations until the rest fits, those with removals last. It spares those
+    /// that are pinned at `now_ms`, and the later ones of the same kind in their destinations.
+    pub(crate) fn shrink_to(&mut self, bytes_max: u64, now_ms: u64, encoder: &mut BatchEncoder) {
+        let mut first = (false, 0);
+        for _ in 0..STEP_MAX {
+            let is_over = self.bytes > bytes_max || self.segments.len() > SEGMENTS_MAX;
+            let next = self.eviction_order.range(first..).next();
+            let Some(&(has_removals, number)) = next.filter(|_| is_over) else {
+                return;
+            };
+            first = (has_removals, number + 1);
+            let segment = &self.segments[&number];
+            if segment.pinned_until_ms <= now_ms
+                && self.oldest_of(&segment.destination, has_removals) == Some(number)
+            {
+                self.delete_segment(number, encoder);
+            }
+        }
+    }
+
+    /// Oldest first, each with its number.
+    fn segments_of(&self, destination: &str) -> impl Iterator<Item = (u64, &Segment)> {
+        let numbers = self.destinations.get(destination).into_iter().flatten();
+        numbers.map(|it| (*it, &self.segments[it]))
+    }
+
+    fn oldest_of(&self, destination: &str, has_removals: bool) -> Option<u64> {
+        self.segments_of(destination)
+            .find_map(|(number, it)| (it.has_removals() == has_removals).then_some(number))
+    }
+
     fn delete_segment(&mut self, number: u64, encoder: &mut BatchEncoder) {
         let segment = self.segments.remove(&number).expect("it is listed");
         let own = self
             .destinations
             .get_mut(&segment.destination)
             .expect("it is listed");
-        own.pop_front();
+        own.remove(own.partition_point(|it| *it < number));
         if own.is_empty() {
             self.destinations.remove(&segment.destination);
         }
+        self.eviction_order
+            .remove(&(segment.has_removals(), number));
         self.note_trimmed(&segment);
         let (from, to) = entry_keys(&positions(number, &segment));
         encoder.delete_range(&from, &to);

@@ -153,6 +153,9 @@ impl<'a> Dialog<'a> {
                 self.outcome()
                     .cut_short(&format!("History no longer has {missing}."))
             }
+            _ if self.sums.is_too_late() => self
+                .outcome()
+                .cut_short("History has deleted entries early for lack of space."),
             _ => self.outcome(),
         }
     }

@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use replicamq_core::admin::{Destination, Request, Response};
-use replicamq_core::{DestinationDetails, DestinationStatus};
+use replicamq_core::{DestinationDetails, DestinationKind, DestinationStatus};
 use replicamq_proto::admin::v1 as wire;
 use replicamq_transport::clock;
 
-use super::{TURN_ENTRIES_MAX, count, destination, effective, kind, page, searcher, stalls};
+use super::{
+    TURN_ENTRIES_MAX, count, destination, effective, history, kind, page, searcher, stalls,
+};
 use crate::admin::query::{all_pages, destination_cursor};
 use crate::admin::{AdminError, AdminHandle, convert};
 
@@ -16,6 +18,9 @@ const AGE_READS_MAX: usize = 50;
 
 /// A call waits this long for all its ages. After that, those that only the store knows are reported as 0.
 const AGES_TIMEOUT: Duration = Duration::from_millis(1_500);
+
+/// The deletion of a topic waits this long for the backlogs of its deleted subscriptions.
+const RECORDING_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The `kind` that lists only dead-letter queues.
 const DEAD_LETTER_QUEUE: &str = "dead_letter_queue";
@@ -169,6 +174,10 @@ impl AdminHandle {
         request: &wire::DestinationRequest,
     ) -> Result<wire::Affected, AdminError> {
         let named = destination(&request.kind, &request.name)?;
+        if named.kind == DestinationKind::Topic {
+            // A subscription that has just been deleted holds its topic until its messages are in history.
+            history::outline(self, &named, RECORDING_TIMEOUT).await?;
+        }
         self.commit(Request::Delete(named)).await
     }
 

@@ -8,7 +8,7 @@ mod forms;
 
 use std::time::Duration;
 
-use replicamq_core::admin::{Request, Response};
+use replicamq_core::admin::{Destination, Request, Response};
 use replicamq_core::history::{self, Change, Located, Outline, Page, Replay, Summary};
 use replicamq_core::{Address, DestinationKind};
 use replicamq_proto::admin::v1 as wire;
@@ -47,11 +47,15 @@ pub(super) async fn entry_at(
         .pop())
 }
 
-/// Waits briefly for entries that are still being written.
-async fn outline(admin: &AdminHandle, filter: &Filter) -> Result<Outline, AdminError> {
-    let deadline = clock::now() + STEP_TIME;
+/// Waits up to `timeout` for entries that are still being written.
+pub(super) async fn outline(
+    admin: &AdminHandle,
+    destination: &Destination,
+    timeout: Duration,
+) -> Result<Outline, AdminError> {
+    let deadline = clock::now() + timeout;
     loop {
-        let own = filter.destination.clone();
+        let own = destination.clone();
         let outline = admin
             .query(move |it| {
                 Ok(it.history_outline(Address {
@@ -80,7 +84,7 @@ impl AdminHandle {
         request: &wire::ListHistoryRequest,
     ) -> Result<wire::ListHistoryResponse, AdminError> {
         let mut filter = Filter::new(self, request.filter.as_ref())?;
-        let outline = outline(self, &filter).await?;
+        let outline = outline(self, &filter.destination, STEP_TIME).await?;
         let segments = || outline.segments.iter().map(|(_, segment)| segment);
         let mut response = wire::ListHistoryResponse {
             end: outline.end,

@@ -359,11 +359,8 @@ impl Problems {
             self.add(INFO, "limit_reached", summary, &sentence(&reached.remedy));
         }
         if !totals.history_shortfall.is_empty() {
-            let summary = format!(
-                "History is shorter than configured: {}.",
-                totals.history_shortfall
-            );
-            let remedy = "Check history_bytes_max and the free space, or shorten history.";
+            let summary = format!("History is incomplete: {}.", totals.history_shortfall);
+            let remedy = "Those messages cannot be replayed. To keep more, add free space, or raise store_bytes_max or history_bytes_max.";
             self.add(INFO, "history_short", summary, remedy);
         }
         if let count @ 1.. = totals.rejecting_duplicates {

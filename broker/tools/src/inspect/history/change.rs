@@ -52,6 +52,10 @@ impl Change {
             is_replay,
         };
         let planned = run.all_steps().await?;
+        ensure!(
+            !planned.is_too_late(),
+            "nothing to replay: no entry matches, and history has deleted entries early for lack of space"
+        );
         if self.dry_run {
             return self.common.print(&planned, |it| run.lines(it));
         }

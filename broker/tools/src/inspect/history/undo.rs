@@ -51,12 +51,13 @@ impl Undo {
         })
     }
 
-    /// What history could restore, if it keeps bodies.
+    /// What history could restore, unless there is nothing to delete.
     pub(crate) fn prediction(&self) -> Option<String> {
-        let plan = self.plan.as_ref();
-        let plan = plan.filter(|it| it.retention_ms > 0 && it.messages > 0)?;
+        let plan = self.plan.as_ref().filter(|it| it.messages > 0)?;
         let (all, limit) = (counted(plan.messages, "message"), &plan.limit);
-        Some(if plan.restorable < plan.messages {
+        Some(if plan.retention_ms == 0 {
+            format!("This cannot be undone, because of {limit}.")
+        } else if plan.restorable < plan.messages {
             let some = plan.restorable;
             format!("History can restore only about {some} of {all}, because of {limit}.")
         } else if plan.is_estimate {
@@ -71,20 +72,17 @@ impl Undo {
     pub(crate) fn confirm(
         &self,
         confirm: Confirm,
-        what: &str,
+        (what, is_selection): (&str, bool),
         access: &Access,
     ) -> anyhow::Result<()> {
         let Some(plan) = &self.plan else {
             return confirm.deletion(what, access);
         };
-        match self.prediction() {
-            Some(text) if confirm.asks() || plan.restorable < plan.messages => {
-                terminal::remark(&text);
-            }
-            None if confirm.asks() && plan.messages > 0 => {
-                terminal::remark("This cannot be undone: history keeps no bodies here.");
-            }
-            _ => {}
+        // A script's selection is not counted beforehand, so the plan describes more than it deletes.
+        let is_counted = !is_selection || self.subject.messages.is_some();
+        let is_loss = plan.retention_ms == 0 || (is_counted && plan.restorable < plan.messages);
+        if let Some(text) = self.prediction().filter(|_| confirm.asks() || is_loss) {
+            terminal::remark(&text);
         }
         let count = counted(plan.messages, "message");
         confirm.deletion(&format!("{what} ({count})"), access)

@@ -45,6 +45,11 @@ impl Broker {
         match self.existing(destination)? {
             Target::Queue(key) => Ok(self.delete_queue(key, false)?),
             Target::Topic(key) if self.delete_topic(key) => Ok(0),
+            Target::Topic(_) if self.history.deleted.has(&destination.to_string()) => {
+                Err(Failure::Conflict(format!(
+                    "the messages of a deleted subscription to {destination} are still moving into history: repeat the deletion in a moment"
+                )))
+            }
             Target::Topic(_) => Err(Failure::Conflict(format!(
                 "{destination} has subscribers, durable subscriptions or open transactions: close or delete them first"
             ))),

@@ -95,12 +95,16 @@ impl Broker {
     fn predict_part(&self, key: Key<Feed>, messages: u64, whole: &mut Restorable) {
         let feed = &self.feeds[key];
         whole.messages += messages;
-        let is_kept = self.has_history(key) && feed.policy.history_bodies;
-        let Some(target) = self.target_of(Source::Feed(key)).filter(|_| is_kept) else {
-            whole.limit = "the policy, which keeps no bodies in history";
+        let obstacle = self.obstacle_to_recording(key).or_else(|| {
+            (!feed.policy.history_bodies).then_some("the policy, which keeps no bodies in history")
+        });
+        if let Some(obstacle) = obstacle {
+            whole.limit = obstacle;
             return;
-        };
-        whole.retention_ms = whole.retention_ms.max(feed.policy.history_ms);
+        }
+        let target = self.target_of(Source::Feed(key));
+        let target = target.expect("a feed with history has a destination");
+        whole.retention_ms = whole.retention_ms.max(feed.policy.retention_ms(true));
         let volatile = feed.volatile_bytes as u64;
         let (depth, stored, is_freed) = match target {
             Target::Queue(_) => (feed.depth(), feed.bytes().saturating_sub(volatile), true),

@@ -22,7 +22,7 @@ pub(super) async fn step(
     mut filter: Filter,
     change: Change,
 ) -> Result<wire::ChangeHistoryResponse, AdminError> {
-    let outline = outline(admin, &filter).await?;
+    let outline = outline(admin, &filter.destination, STEP_TIME).await?;
     let (mut response, mut next) = (wire::ChangeHistoryResponse::default(), request.clone());
     let is_replay = change != Change::Erase;
     if outline.is_incomplete {
@@ -33,11 +33,10 @@ pub(super) async fn step(
     filter.given.to_position = filter.end().min(outline.end);
     if request.run == 0 {
         require_entries(&filter, &outline, is_replay)?;
-        response.trimmed = if is_replay {
-            filter.trimmed(&outline)
-        } else {
-            0
-        };
+        if is_replay {
+            response.trimmed = filter.trimmed(&outline);
+            response.is_shortened = filter.may_miss_entries(&outline);
+        }
         (next.run, next.filter) = (new_operation_number(), Some(filter.given));
         response.next = Some(next);
         return Ok(response);
@@ -77,8 +76,12 @@ fn require_entries(filter: &Filter, outline: &Outline, is_replay: bool) -> Resul
         )
     } else if !outline.segments.is_empty() {
         return Ok(());
+    } else if is_replay && outline.exists && outline.is_shortened {
+        format!("{name} has no history: its entries may have been deleted early for lack of space")
     } else if outline.retention_ms == 0 {
-        format!("{name} has no history: set the policy history")
+        format!(
+            "{name} has no history: unless a policy sets history, only purges and deletions are kept, for a day and as far as there is space"
+        )
     } else if is_replay && !outline.exists {
         format!("{name} does not exist and has no history: see `replicamq history list`")
     } else {

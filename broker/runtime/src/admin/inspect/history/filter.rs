@@ -93,16 +93,14 @@ impl Filter {
     /// The messages that are missing from the purges that this filter would undo as a whole.
     pub(super) fn trimmed(&self, outline: &Outline) -> u64 {
         let given = &self.given;
-        let is_partial = self.selector.is_some()
-            || given.since_ms > 0
-            || given.from_position > 0
-            || !given.subscription.is_empty();
-        let is_undo = given.operation != 0 || given.outcome == RemovalReason::Purged.name();
+        let is_partial =
+            self.selector.is_some() || given.from_position > 0 || !given.subscription.is_empty();
+        let is_undo = given.operation != 0 || self.outcomes.contains(&RemovalReason::Purged.name());
         let segments = outline.segments.iter().filter(|(positions, it)| {
             is_undo
                 && !is_partial
                 && positions.start < self.end()
-                && it.first_ms < self.period().end
+                && self.period().contains(&it.first_ms)
         });
         let shares = segments.flat_map(|(_, it)| &it.operations);
         // Without a number, a purge that was undone earlier is not meant.
@@ -111,6 +109,14 @@ impl Filter {
             operation => it.operation == operation,
         });
         meant.fold(0, |sum, it| sum.saturating_add(it.trimmed))
+    }
+
+    /// Whether entries of the period may have been deleted early. A segment without removals would have gone before any
+    /// later entry, so one that is older than the period rules that out.
+    pub(super) fn may_miss_entries(&self, outline: &Outline) -> bool {
+        let mut segments = outline.segments.iter();
+        outline.is_shortened
+            && !segments.any(|(_, it)| !it.has_removals() && it.first_ms < self.given.since_ms)
     }
 
     pub(super) fn matches(&self, found: &Located) -> bool {
