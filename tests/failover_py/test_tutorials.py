@@ -41,13 +41,17 @@ def build_python(folder: Path) -> Commands:
     return [sys.executable, folder / "send.py"], [sys.executable, folder / "worker.py"]
 
 
-def build_go(folder: Path) -> Commands:
+def compile_go(folder: Path, *packages: str) -> None:
     go = shutil.which(classes.CACHE.parent / "go/bin/go") or shutil.which("go")
     if not go:
         not_tested("no Go")
     # The first build compiles the standard library, which takes a third less time without optimization.
     flags = ["-buildvcs=false", "-gcflags=all=-N -l -dwarf=false"]
-    install(folder, Service.GO_MODULES, go, "build", *flags, "-o", "bin/", "./send", "./worker")
+    install(folder, Service.GO_MODULES, go, "build", *flags, "-o", "bin/", *packages)
+
+
+def build_go(folder: Path) -> Commands:
+    compile_go(folder, "./send", "./worker")
     return [folder / "bin/send"], [folder / "bin/worker"]
 
 
