@@ -242,7 +242,8 @@ site:
   # A Secret with this site's files from `replicamq site init`: site-token, site-ca.pem, site.pem and site.key.
   existingSecret: ""
   # Whether a restarted primary site waits for the other site, or for `replicamq site resume`, before it serves.
-  waitForPeer: false
+  # With null, it waits once it has a standby site.
+  waitForPeer: null
   # The Service FULLNAME-site, on port 61620.
   service:
     type: LoadBalancer  # or NodePort or ClusterIP

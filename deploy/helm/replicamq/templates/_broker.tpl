@@ -56,7 +56,9 @@ site_tls_ca: /run/replicamq/site/site-ca.pem
 site_tls_certificate: /run/replicamq/site/site.pem
 site_tls_key: /run/replicamq/site/site.key
 site_tls_server_name: {{ quote .Values.site.peerName }}
+{{- if kindIs "bool" .Values.site.waitForPeer }}
 site_wait_for_peer: {{ .Values.site.waitForPeer }}
+{{- end }}
 {{- end }}
 {{- if eq .Values.mode "replicated" }}
 bind: tcp://{{ $any }}:61619
