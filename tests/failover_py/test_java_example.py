@@ -102,6 +102,28 @@ def test_a_reset_prints_no_audit_lines(jar, tmp_path):
     assert " INFO " not in done.stdout + done.stderr
 
 
+def test_a_reset_leaves_nothing_to_replay(jar, tmp_path):
+    source = tmp_path / "Main.java"
+    source.write_text("""package replicamq.junit;
+        class Main { public static void main(String[] a) throws Exception {
+            Launch launch = new Launch(null);
+            launch.awaitReady();
+            Admin admin = launch.admin;
+            admin.request("POST", "/durables", "{\\"client_id\\":\\"c\\",\\"name\\":\\"n\\",\\"topic\\":\\"t\\"}").orElseThrow();
+            for (String path : new String[] {"/queues/q/messages", "/topics/t/messages"}) {
+                admin.request("POST", path, "{\\"body\\":\\"old\\"}").orElseThrow();
+            }
+            new Reset(admin).run();
+            for (String name : new String[] {"/queue/q", "/topic/t"}) {
+                String filter = "{\\"filter\\":{\\"destination\\":" + Json.quote(name) + "}}";
+                System.out.print(admin.request("POST", "/message-history/list", filter).orElseThrow().number("total"));
+            }
+        } }""")
+    subprocess.run(["javac", "-cp", jar, "-d", tmp_path, source], check=True)
+    command = ["java", *maven.JVM_OPTIONS, "-cp", f"{jar}:{tmp_path}", "replicamq.junit.Main"]
+    assert subprocess.check_output(command) == b"00"
+
+
 def test_a_killed_jvm_leaves_no_broker(jar, tmp_path):
     source = main_class(tmp_path, "System.out.println(new replicamq.junit.Broker().url()); System.in.read();")
     command = ["java", *maven.JVM_OPTIONS, "-cp", jar, source]

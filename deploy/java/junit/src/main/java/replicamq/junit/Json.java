@@ -17,6 +17,12 @@ final class Json {
     /** An object's fields. Numbers, booleans and null are kept as their text. */
     static final class Fields {
         private final Map<String, Object> values = new HashMap<>();
+        private String source;
+
+        /** The JSON text of a nested object, or null if the field is null. */
+        String json(String name) {
+            return get(name) instanceof Fields ? object(name).source : null;
+        }
 
         String text(String name) {
             return (String) get(name);
@@ -63,12 +69,14 @@ final class Json {
     private Object value() {
         if (take('{')) {
             Fields fields = new Fields();
+            int start = position - 1;
             while (!take('}')) {
                 String name = (String) value();
                 take(':');
                 fields.values.put(name, value());
                 take(',');
             }
+            fields.source = text.substring(start, position);
             return fields;
         }
         if (take('[')) {

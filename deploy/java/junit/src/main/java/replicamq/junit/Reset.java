@@ -3,6 +3,7 @@ package replicamq.junit;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.concurrent.TimeUnit;
+import java.util.regex.Pattern;
 import replicamq.junit.Json.Fields;
 
 /** Deletes a broker's messages while applications stay connected. */
@@ -11,8 +12,10 @@ final class Reset {
     private static final int SECONDS_MAX = 30;
     // One pass can miss a message that a listener moves to a destination that the pass has already examined.
     private static final int EMPTY_PASSES = 2;
+    private static final Pattern PATTERN = Pattern.compile("[*>,]");
 
     private final Admin admin;
+    private final Set<String> purgedAddresses = new TreeSet<>();
 
     Reset(Admin admin) {
         this.admin = admin;
@@ -39,6 +42,22 @@ final class Reset {
             }
             Broker.pause();
         }
+        purgedAddresses.forEach(this::erasePurged);
+    }
+
+    /** The broker would otherwise keep the purged messages for a day. */
+    private void erasePurged(String address) {
+        String step = "{\"filter\":{\"destination\":" + Json.quote(address) + ",\"outcome\":\"purged\"}}";
+        while (step != null) {
+            step = admin.request("POST", "/message-history/erase", step).map(it -> it.json("next")).orElse(null);
+        }
+    }
+
+    /** History does not accept a pattern as a name, and keeps nothing under one. */
+    private void notePurged(String prefix, String name) {
+        if (!PATTERN.matcher(name).find()) {
+            purgedAddresses.add(prefix + name);
+        }
     }
 
     /** Deletes the messages that no consumer holds, and returns the places that had any messages. */
@@ -51,6 +70,7 @@ final class Reset {
             found.add("retained topic " + retained.text("topic"));
             admin.request("DELETE", "/mqtt/retained?topic=" + Admin.encode(retained.text("topic")), null);
         }
+        boolean hasPurgedDurable = false;
         for (Fields durable : admin.list("/durables", "durables")) {
             if (durable.number("depth") > 0) {
                 String clientId = durable.text("client_id");
@@ -58,12 +78,18 @@ final class Reset {
                 found.add(subscription(clientId, name));
                 String body = "{\"client_id\":" + Json.quote(clientId) + ",\"name\":" + Json.quote(name) + "}";
                 admin.request("POST", "/durables/purge", body);
+                hasPurgedDurable = true;
             }
+        }
+        if (hasPurgedDurable) {
+            // A subscription may name its topics by a pattern.
+            admin.list("/topics", "destinations").forEach(topic -> notePurged("/topic/", topic.text("name")));
         }
         for (Fields queue : admin.list("/queues", "destinations")) {
             if (queue.number("depth") > 0) {
                 found.add(queue(queue.text("name")));
                 admin.request("POST", "/queues/" + Admin.encode(queue.text("name")) + "/purge", "{}");
+                notePurged("/queue/", queue.text("name"));
             }
         }
         return found;
