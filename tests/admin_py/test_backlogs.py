@@ -83,7 +83,8 @@ def test_a_purge_through_a_replica_leaves_the_message_in_flight(cluster, name, p
     assert [(one["is_in_flight"], one["redeliveries"]) for one in listed] == [(True, 0), *[(False, 0)] * 3]
     assert number(replica.command_json("durable", "browse", *which, "--id", listed[2]["id"])) == 2
     assert replica.command_json("durable", "purge", *which, "--id", listed[2]["id"])["count"] == 1
-    assert replica.command_json("durable", "purge", *which) == {"count": 2, "in_flight": 1}
+    purged = replica.command_json("durable", "purge", *which)
+    assert (purged["count"], purged["in_flight"], purged["restorable"]) == (2, 1, 2)
     client.send(topic, "later")
     client.ack(held)
     assert client.bodies(1) == [b"later"]

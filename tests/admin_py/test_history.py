@@ -148,7 +148,9 @@ def test_bodies_replay_and_erasure_need_their_roles(node, shop, name):
 def test_nothing_promises_a_restore_without_bodies(node, shop):
     for queue in ("bare", "off"):
         shop.send(f"/queue/{queue}", "x")
-        assert "restore" not in run(node, "queue", "purge", queue)
+        purge = node.command("queue", "purge", queue, "--selector", "JMSPriority >= 0")
+        assert "Deleted 1 " in purge.stdout and "restore" not in purge.stdout
+        assert "cannot be undone, because of the policy" in purge.stderr
     assert "Skipped 1: recorded without a body" in run(node, "history", "replay", "bare")
     assert "has no history" in node.command("history", "replay", "off").stderr
 

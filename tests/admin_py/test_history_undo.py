@@ -11,6 +11,7 @@ from contextlib import closing
 import pytest
 
 from cluster_handle import binary
+from support.activemq.http import Jolokia
 from support.brokers.nodes import WAIT_SECONDS, Cluster, until
 from support.brokers.servers import Broker
 from support.clients.bulk import Bulk
@@ -124,7 +125,7 @@ def test_every_printed_promise_holds(tmp_path, limit, rounds):
 
 
 def test_a_purge_that_waits_for_a_master_prints_its_undo(tmp_path):
-    with Cluster(tmp_path, POLICY) as cluster:
+    with Cluster(tmp_path) as cluster:
         send(cluster.master_node(), range(3))
         survivor = cluster.replica_node()
         others = [name for name, node in cluster.nodes.items() if node is not survivor]
@@ -153,13 +154,57 @@ def test_a_deleted_queue_is_listed_and_a_mistyped_name_is_an_error(start_broker)
 
 @pytest.mark.parametrize("verb", ["purge", "delete"])
 def test_a_subscription_prints_its_undo(start_broker, verb):
-    node = start_broker(POLICY)
+    node = start_broker()
     run(node, "durable", "create", "audit", "t", "--client-id", "c")
     run(node, "topic", "send", "t", "price", "--property", "number=7")
     command = undo_command(run(node, "durable", verb, "audit", "--client-id", "c"))
     assert command[-2:] == ["--to", "QUEUE"]
     run(node, *command[:-1], "q")
     assert consume(node) == [7]
+
+
+def test_a_removal_through_any_interface_can_be_undone_without_a_policy(tmp_path):
+    with Broker(tmp_path) as node:
+        jolokia = Jolokia(node)
+        removals = [
+            lambda: run(node, "queue", "purge", "q"),
+            lambda: run(node, "queue", "delete", "q"),
+            lambda: node.request("POST", "/api/v1/queues/q/purge", {}),
+            lambda: node.request("DELETE", "/api/v1/queues/q"),
+            lambda: jolokia.execute(jolokia.queue("q"), "purge"),
+            lambda: jolokia.execute(jolokia.broker, "removeQueue", "q"),
+        ]
+        for number, remove in enumerate(removals):
+            send(node, [number])
+            remove()
+        node.kill()
+        run(node.start(), "history", "replay", "q")
+        assert consume(node) == list(range(len(removals)))
+
+
+def test_a_topic_can_be_deleted_right_after_its_subscription(start_broker):
+    node = start_broker()
+    run(node, "durable", "create", "audit", "t", "--client-id", "c")
+    with Bulk(node.address("stomp")) as client:
+        client.send(["/topic/t"] * 5_000)
+    assert node.request("DELETE", "/api/v1/durables?client_id=c&name=audit").status == 204
+    assert node.request("DELETE", "/api/v1/topics/t").status == 200
+    assert "Replayed 5000 " in run(node, "history", "replay", "/topic/t", "--to", "q")
+
+
+def test_a_replay_of_evicted_entries_fails(start_broker):
+    node = start_broker(f'store_bytes_max = "{STORE_BYTES}"\n{POLICY}')
+    send(node, range(20), 100_000)
+    run(node, "queue", "purge", "q")
+    for queue in "ab":
+        with Bulk(node.address("stomp")) as client:
+            client.send([f"/queue/{queue}"] * 20, "x" * 103_000)
+    until("the purge is evicted", lambda: not entries(node, "q"))
+    run(node, "queue", "purge", "a")
+    send(node, [0])
+    assert consume(node) == [0]
+    refusal = run(node, "history", "replay", "q", "--outcome", "purged", "--since", "1h", code=1)
+    assert "lack of space" in refusal and "Replayed" not in refusal
 
 
 def test_no_empty_filter_selects_everything(start_broker):

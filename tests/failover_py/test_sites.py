@@ -40,9 +40,10 @@ def test_a_returning_primary_runs_no_jobs_that_the_other_site_has_run(new_pair, 
 
 
 @pytest.mark.long
-def test_an_unanswered_primary_serves_and_says_so_but_a_failover_does_not_wait(new_pair):
-    pair = new_pair(nodes=(3, 1)).start()
-    pair.wan.cut()
+def test_a_primary_that_does_not_wait_says_so_after_a_restart_but_not_after_a_failover(new_pair):
+    pair = new_pair(nodes=(3, 1))
+    pair.east.configure_site(wait_for_peer=False)
+    pair.start().wan.cut()
     pair.east.fail_over()
     assert "site_unconfirmed" not in problems(pair.east.serving())
     pair.east.kill()

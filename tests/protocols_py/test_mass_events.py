@@ -81,7 +81,8 @@ DELETIONS = ["purge", "delete", "consume", "restart", "large", "scattered"]
 @pytest.mark.parametrize("deletion", long_except(DELETIONS, "purge"))
 @pytest.mark.long
 def test_a_quiet_broker_frees_the_space_of_deleted_messages(start_broker, deletion):
-    broker, count = start_broker('log_segment_bytes = "4MiB"'), 50 if deletion == "large" else 1000
+    no_history = '[[policy]]\nqueue = ">"\nhistory = "0s"'
+    broker, count = start_broker(f'log_segment_bytes = "4MiB"\n{no_history}'), 50 if deletion == "large" else 1000
 
     def used_bytes():
         command = ["du", "-sb", "--exclude=RESERVE", broker.folder / "data"]

@@ -71,7 +71,7 @@ def test_a_backup_during_a_later_snapshot_has_the_last_consistent_state(new_pair
     for _ in range(2):
         pair.east.fill("/queue/orders", 30, size=100_000)
         pair.east.stop()
-        pair.east.start()
+        pair.east.start().resume()
     freeze_in_snapshot(pair)
     assert json.loads(pair.west.run("backup", backup, "--json"))["messages"] == 5
     assert take_and_leave(restore(network, backup), "/queue/orders", 5) == sent
@@ -82,7 +82,7 @@ def test_a_standby_site_does_not_follow_a_salvaged_primary(pair):
     pair.sync()
     pair.east.stop()
     assert pair.east.nodes[0].command("cluster", "accept-loss", "--salvage").returncode == 0
-    pair.east.start().drain("/queue/orders")
+    pair.east.start().resume().drain("/queue/orders")
     pair.west.wait(state="blocked")
     pair.east.kill()
     pair.promote()

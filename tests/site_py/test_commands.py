@@ -131,7 +131,7 @@ def test_a_promotion_shows_the_age_first_and_a_rejoin_needs_a_decision(pair):
 def test_a_primary_resumes_and_detaches_without_its_standby_site(pair):
     for site in pair.sites:
         site.kill()
-    pair.east.configure_site(wait_for_peer=True).start().wait(state="waiting_for_peer")
+    pair.east.start().wait(state="waiting_for_peer")
     assert problems(pair.east) == {"site_waiting", "site_disconnected"}
     pair.east.run("site", "resume")
     pair.east.serving()

@@ -98,12 +98,12 @@ def test_a_trimmed_log_and_a_reused_queue_number_hide_no_message(new_pair, file)
     east.run("queue", "delete", "orders")
     east.fail_over()
     # The same bodies, under the same keys.
-    lost = east.fill("/queue/orders", 5)
+    lost = east.resume().fill("/queue/orders", 5)
     for _ in range(2):
         east.fill("/queue/filler", 30, size=100_000)
         east.run("queue", "purge", "filler")
         east.stop()
-        east.start()
+        east.start().resume()
     supersede(pair)
     assert segments
     assert not any(segment.exists() for segment in segments)
@@ -121,7 +121,7 @@ def test_a_primary_that_came_back_older_exports_all_its_messages(pair, file, tmp
     east.erase()
     shutil.move(tmp_path / "copy", directory)
     # This message reuses an epoch and a write stamp that the standby site has seen.
-    east.start().fill("/queue/orders", 1)
+    east.start().resume().fill("/queue/orders", 1)
     supersede(pair)
     summary = json.loads(east.run("site", "export", "--output", file, "--json"))
     assert summary["messages"] == 3

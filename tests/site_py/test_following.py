@@ -87,6 +87,8 @@ def test_a_standby_site_attaches_to_a_busy_primary_with_a_backlog(new_pair, node
 @pytest.mark.parametrize("is_first", [True, False], ids=["first", "later"])
 def test_a_snapshot_continues_through_failovers_at_both_sites(new_pair, nodes, is_first):
     pair = new_pair(SHORT_LOG, nodes, round_trip=0.08)
+    # A single node restarts below while the link is cut.
+    pair.east.configure_site(wait_for_peer=False)
     if not is_first:
         pair.start()
     pair.wan.cut()

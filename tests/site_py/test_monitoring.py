@@ -42,7 +42,7 @@ def test_the_lag_grows_without_a_link_and_returns_to_zero(pair):
     assert 200_000 <= metrics(pair.east)["site_lag_bytes"] < 300_000
     assert "site_lag_bytes" not in metrics(pair.west), "it cannot know what it lacks"
     pair.east.fail_over()
-    assert pair.east.wait(state="disconnected")["lag_ms"] is None, "a new master must not understate the lag"
+    assert pair.east.resume().wait(state="disconnected")["lag_ms"] is None, "a new master must not understate the lag"
     pair.wan.restore()
     pair.sync()
     for site in pair.sites:

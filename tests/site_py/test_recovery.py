@@ -73,9 +73,8 @@ def test_the_age_of_the_state_is_reported_before_a_promotion_even_after_a_restar
 
 
 @pytest.mark.parametrize("nodes", SIZES[:2])
-def test_a_primary_that_waits_for_its_peer_never_serves_beside_a_promoted_site(new_pair, nodes):
+def test_a_returning_primary_never_serves_beside_a_promoted_site(new_pair, nodes):
     pair = new_pair(nodes=nodes)
-    pair.east.configure_site(wait_for_peer=True)
     copied = pair.start().east.fill(QUEUE, 10)
     pair.sync()
     pair.wan.cut()
@@ -84,6 +83,8 @@ def test_a_primary_that_waits_for_its_peer_never_serves_beside_a_promoted_site(n
     with at_most_one_site_serves(pair):
         pair.promote()
         pair.east.start().wait(state="waiting_for_peer")
+        until("east refuses with the remedy", lambda: "site resume" in pair.east.command("queue", "list").stderr)
+        until("east reports a lasting wait", lambda: "client ports stay closed" in pair.east.log())
         pair.wan.restore()
         pair.east.wait(role="superseded")
         pair.east.run("site", "rejoin", "--discard")
@@ -149,7 +150,7 @@ def lose_data(pair, damage):
     inflict()
     # The primary's log grows past the standby site's position, so that positions alone do not reveal the loss.
     newer = [b"new %d" % number for number in range(position + 1)]
-    pair.east.start().send(QUEUE, newer)
+    pair.east.start().resume().send(QUEUE, newer)
     pair.wan.restore()
     assert pair.west.wait(state="blocked")["problem"]
     return sent, newer

@@ -149,7 +149,6 @@ def test_a_standby_cluster_is_handed_over_restarted_and_resized(new_pair):
 @pytest.mark.long
 def test_a_restarted_site_waits_for_its_peer_but_a_failover_does_not(new_pair):
     pair = new_pair(nodes=(3, 1))
-    pair.east.configure_site(wait_for_peer=True)
     pair.start().west.kill()
     pair.east.kill()
     pair.east.start().wait(state="waiting_for_peer")

@@ -224,4 +224,4 @@ def test_a_refused_send_is_reported_as_not_stored(broker: Broker) -> None:
 def test_queue_delete_says_that_the_queue_is_deleted(broker: Broker) -> None:
     broker.run("send", "a", "x")
     assert broker.run("queue", "delete", "a", "--dry-run")[0].startswith("Would delete queue a with 1 message.\n")
-    assert broker.run("queue", "delete", "a")[0] == "Deleted queue a with 1 message.\n"
+    assert broker.run("queue", "delete", "a")[0].startswith("Deleted queue a with 1 message.\n")

@@ -132,7 +132,7 @@ def test_operators_move_purge_pause_and_delete(broker, client):
     assert not consumer.inbox.frames
     broker.does("queue", "resume", "to")
     assert consumer.bodies(600) == [str(number).encode() for number in range(1, 1200, 2)]
-    assert broker.does("queue", "purge", "from") == ["Deleted 601 messages from from."]
+    assert broker.does("queue", "purge", "from")[0] == "Deleted 601 messages from from."
     broker.does("queue", "delete", "from")
     assert "from" not in broker.queues()
     assert "queue list" in broker.call("queue", "purge", "from").stderr
@@ -149,6 +149,6 @@ def test_operators_end_a_durable_subscription_that_nobody_reads(broker, client):
         producer.send("/topic/orders", str(number), persistent="true")
     (known,) = json.loads(broker.does("durable", "list", "--json")[0])
     assert (known["client_id"], known["topics"], known["depth"]) == ("billing", "/topic/orders", 3)
-    assert broker.does(*delete, "--dry-run") == ["Would delete invoices with 3 pending messages."]
-    assert broker.does(*delete) == ["Deleted invoices with 3 pending messages."]
+    assert broker.does(*delete, "--dry-run")[0] == "Would delete invoices with 3 pending messages."
+    assert broker.does(*delete)[0] == "Deleted invoices with 3 pending messages."
     assert broker.does("durable", "list") == ["There are no durable subscriptions."]

@@ -82,4 +82,4 @@ class Console:
     def confirm(self) -> str:
         with self.page.expect_navigation():
             self.page.locator("#prompt button").click()
-        return " ".join(self.page.locator("#outcome").inner_text().split())
+        return " ".join(self.page.locator("#outcome > div").inner_text().split())

@@ -125,6 +125,11 @@ class Site(ReplicaMQ):
         until(f"every node of {self.name} is ready", self._is_ready)
         return self
 
+    def resume(self) -> Self:
+        """Lets a restarted primary serve without having heard from its standby site."""
+        self.run("site", "resume")
+        return self
+
     def _is_ready(self) -> bool:
         if self._keeper:
             return all(node.is_running() and node.command("check").returncode == 0 for node in self.nodes)
