@@ -11,7 +11,7 @@ RUN apt-get update \
 RUN groupadd --system --gid 10001 replicamq \
  && useradd --system --uid 10001 --gid replicamq --home-dir /var/lib/replicamq --shell /usr/sbin/nologin replicamq \
  && install -d -o replicamq -g root -m 0770 /var/lib/replicamq
-# The first variable ranks the other four below a configuration file.
+# The first variable ranks the other four below a configuration file, and lets a new store generate a messaging user.
 ENV REPLICAMQ_IMAGE_DEFAULTS=true \
     REPLICAMQ_DIRECTORY=/var/lib/replicamq \
     REPLICAMQ_OPENWIRE=tcp://0.0.0.0:61616 \

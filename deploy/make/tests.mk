@@ -123,6 +123,7 @@ test-upgrade: build-dev ## upgrade a running cluster from the last release, and 
 	@REPLICAMQ_EARLIER=$$(tests/earlier $(CACHE) $(LAST_RELEASE))
 	export REPLICAMQ_EARLIER
 	$(CARGO) test --locked --workspace --test upgrade
+	$(PYTHON) -m pytest tests/admin_py/test_open_ports.py -k two_rounds
 
 .PHONY: test-install
 test-install: dist ## check the results of `make package`, `make install` and `cargo install --git`, and use the library by git URL

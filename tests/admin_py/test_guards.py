@@ -91,9 +91,6 @@ def test_an_exposed_port_gets_a_generated_password_once(private_network, start_b
     broker = start_broker(f'admin = "tcp://0.0.0.0:{free_ports(1)[0]}"')
     password = until("the password", lambda: re.search(r"for the user admin: (\S+)", broker.log()))[1]
     remote = {"Host": "mq.example"}
-    assert "gRPC API needs no login" in broker.log()
-    assert "gRPC API needs no login" in replicamq("serve", "--config", broker.configuration, "--check-config").stderr
-    assert "gRPC API needs no login" in broker.get("/api/v1/status").text
     broker.stop()
     broker.start()
     until("the password works", lambda: "the password that the first start logged" in broker.log())
@@ -113,7 +110,7 @@ def test_an_exposed_port_gets_a_generated_password_once(private_network, start_b
         f"http://{node[1]}/api/v1/user",
     ]
     assert "wrong user name" in subprocess.run(curl, capture_output=True, text=True, check=True).stdout
-    assert replicamq("queue", "create", "a", *node).returncode == 0
+    assert replicamq("queue", "create", "a", *node, "--user", "admin", "--password", password).returncode == 0
     assert "a login is required" in replicamq("queue", "browse", "a", *node).stderr
     assert replicamq("queue", "browse", "a", *node, "--user", "admin", "--password", password).returncode == 0
     assert password not in (broker.folder / "data/console-password.sha256").read_text()

@@ -12,7 +12,7 @@ import pytest
 from cluster_handle import free_ports
 from support import ROOT
 from support.brokers.nodes import WAIT_SECONDS, replicamq, until
-from support.namespace import network_namespace
+from support.namespace import ADDRESS, network_namespace
 from support.services.authority import Authority
 
 SERVE = [ROOT / "deploy/docker/entrypoint", "serve"]
@@ -105,7 +105,7 @@ def in_image(variables, tmp_path):
     image = dict(re.findall(r"(REPLICAMQ_\w+)=(\S+)", (ROOT / "deploy/docker/Dockerfile").read_text()))
     (tmp_path / "lib/replicamq").mkdir(parents=True)
     mounted = ["unshare", "--mount", "sh", "-c", f'mount --bind {tmp_path}/lib /var/lib && exec "$@"', "sh"]
-    with network_namespace():
+    with network_namespace(f"address add {ADDRESS}/32 dev lo"):
         yield lambda *command: {"args": [*mounted, *command], "env": variables | image}
 
 
@@ -137,3 +137,63 @@ def test_a_store_in_the_images_volume_stays_in_use(in_image, tmp_path):
     keys = tomllib.loads(checked.stdout)
     assert (keys["directory"], keys["stomp"]) == ("/var/lib/replicamq", "tcp://0.0.0.0:61613")
     assert "because it holds a store" in checked.stderr
+
+
+@pytest.fixture
+def container(in_image, tmp_path):
+    """Runs the image with further variables, and yields the log of that run."""
+
+    @contextmanager
+    def run(**variables):
+        start, log = in_image(*SERVE), tmp_path / "log"
+        with log.open("w") as file, subprocess.Popen(start["args"], env=start["env"] | variables, stderr=file) as broker:
+            try:
+                assert replicamq("check", "master", "--wait", f"{WAIT_SECONDS}s").returncode == 0, log.read_text()
+                yield log.read_text
+            finally:
+                broker.terminate()
+
+    return run
+
+
+def admits(*login):
+    return replicamq("send", "orders", "x", "--broker", f"tcp://{ADDRESS}:61613", *login).returncode == 0
+
+
+def administers(*login):
+    return replicamq("queue", "create", "orders", "--node", f"{ADDRESS}:8161", *login).returncode == 0
+
+
+def test_a_new_store_generates_a_messaging_user_and_a_console_password_once(container):
+    with container() as log:
+        console = until("it is logged", lambda: re.search(r"console password for the user admin: (\S+)", log()))[1]
+        password = re.search(r"messaging password for the user app: (\S+)", log())[1]
+        assert not admits() and not admits("--user", "app", "--passcode", console)
+        assert not administers() and not administers("--user", "app", "--password", password)
+        assert administers("--user", "admin", "--password", console)
+    with container() as log:
+        assert "generated" not in log()
+        for change in [("reload",), ("definitions", "adopt")]:
+            assert replicamq(*change).returncode == 0
+            assert admits("--user", "app", "--passcode", password) and not admits()
+    with container(REPLICAMQ_CLIENT_LOGIN="false"):
+        assert admits()
+
+
+def test_an_existing_store_gets_no_user_but_a_refusal(container, in_image):
+    with container(ACTIVEMQ_DEFAULTS="true"):
+        assert admits() and administers("--user", "admin", "--password", "admin")
+    for flags in [(), ("--check-config",)]:
+        refused = subprocess.run(**in_image(*SERVE, *flags), capture_output=True, text=True, timeout=WAIT_SECONDS)
+        assert refused.returncode == 2
+        assert "ACTIVEMQ_CONNECTION_USER" in refused.stderr and "REPLICAMQ_CLIENT_LOGIN=false" in refused.stderr
+    with container(ACTIVEMQ_DEFAULTS="true", **CLIENT):
+        assert admits("--user", "shop", "--passcode", "secret") and not admits()
+        assert not administers("--user", "admin", "--password", "admin")
+
+
+@pytest.mark.parametrize("given", [{}, CLIENT | {"ACTIVEMQ_DEFAULTS": "true"}])
+def test_a_console_user_needs_a_password(variables, given):
+    environment = variables | given | {"ACTIVEMQ_WEB_USER": "admin"}
+    refused = subprocess.run([*SERVE, "--check-config"], env=environment, capture_output=True, text=True)
+    assert refused.returncode == 2 and "set ACTIVEMQ_WEB_PASSWORD" in refused.stderr

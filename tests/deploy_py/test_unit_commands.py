@@ -112,7 +112,7 @@ def test_roots_check_fails_for_a_file_that_the_unit_cannot_read(folder, as_root,
     private = folder / "private"
     private.write_text("" if key == "users_file" else "secret")
     private.chmod(0o600)
-    node = Standalone(folder, f'zk_address = "127.0.0.1:1"\n{key} = "{private}"')
+    node = Standalone(folder, f'zk_address = "127.0.0.1:1"\nbind = "127.0.0.1:0"\n{key} = "{private}"')
 
     def check():
         return as_root("serve", "--config", node.configuration, "--check-config")

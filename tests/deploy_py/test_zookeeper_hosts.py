@@ -62,7 +62,8 @@ def leader_of(hosts):
 def test_the_ensemble_survives_its_leader_and_a_lost_disk(ensemble):
     leader = leader_of(HOSTS)
     others = [host for host in HOSTS if host != leader]
-    elect = f"replicamq restart --replicas 1 --zk-address {','.join(HOSTS)}; replicamq check master --wait 1m"
+    keys = f"--replicas 1 --bind 127.0.0.1:61619 --zk-address {','.join(HOSTS)}"
+    elect = f"replicamq restart {keys}; replicamq check master --wait 1m"
     run(others[0], f"{elect}; replicamq send /queue/q kept")
 
     run(leader, "systemctl kill --signal STOP zookeeper")

@@ -115,7 +115,8 @@ impl Cluster {
         let host = Host::Broker(index);
         let at = |port| SocketAddr::from((host.address(), port));
         let name = format!("broker-{}", index + 1);
-        let mut node = self.node_at(&name, lines, HOST_PORTS.map(at));
+        let lines = format!("client_login = false\n{lines}");
+        let mut node = self.node_at(&name, &lines, HOST_PORTS.map(at));
         node.namespace = Some(network.namespace(host));
         node
     }

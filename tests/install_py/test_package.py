@@ -88,6 +88,7 @@ def test_upgrade_removal_and_purge_keep_the_messages(packages):
         run("test -s /etc/ssl/certs/ca-certificates.crt")
         assert run("stat -c '%a %s' /etc/replicamq/token") == "600 64"
         run("sed -i 's/127.0.0.1:61613/0.0.0.0:61613/' /etc/replicamq/standalone.toml")
+        run("echo 'client_login = false' >>/etc/replicamq/standalone.toml")
         settings = run("cat /etc/replicamq/*")
         run(f"replicamq start {CONFIG}")
         producer = Producer(f"tcp://127.0.0.1:{port}", "/queue/kept")
@@ -102,7 +103,7 @@ def test_upgrade_removal_and_purge_keep_the_messages(packages):
         run("apt-get purge -y replicamq; test ! -e /etc/replicamq; test ! -e /usr/share/doc/replicamq")
 
         run(INSTALL.format(2))
-        run(f"replicamq start {CONFIG} --stomp tcp://0.0.0.0:61613")
+        run(f"replicamq start {CONFIG} --stomp tcp://0.0.0.0:61613 --client-login false")
         client, inbox = connect([("127.0.0.1", port)], Deliveries, time.monotonic() + WAIT_SECONDS)
         client.subscribe("/queue/kept", id="1", ack="auto")
         assert [frame.body for frame in inbox.wait(1, WAIT_SECONDS)] == [b"survives"]

@@ -205,6 +205,7 @@ def test_replicated_leveldb_with_identical_settings_on_one_host(start, connect, 
     adapter = replicated(
         replicas=3,
         bind="tcp://0.0.0.0:0",
+        securityToken="a-token-for-tests",
         zkAddress="127.0.0.1:2181",
         hostname="127.0.0.1",
         sync="local_disk",
@@ -275,6 +276,7 @@ def test_a_network_of_two_replicated_groups(start, connect, zookeeper):
     def group(name, other_ports):
         uri = "masterslave:({})".format(",".join(f"tcp://127.0.0.1:{port}" for port in other_ports))
         common = {"replicas": 3, "bind": "tcp://0.0.0.0:0", "zkAddress": "127.0.0.1:2181", "hostname": "127.0.0.1"}
+        common["securityToken"] = "a-token-for-tests"
         return [start(network(uri) + replicated(zkPath=f"/activemq/{name}", **common), name) for _ in range(3)]
 
     east, west = group("east", range(61619, 61622)), group("west", range(61616, 61619))

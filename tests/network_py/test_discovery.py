@@ -69,7 +69,7 @@ def test_a_login_goes_only_to_allowed_or_verified_addresses(multicast_network, t
 @pytest.mark.long
 def test_a_broker_announces_its_hostname_until_it_stops(multicast_network):
     port = free_ports(1)[0]
-    keys = f'hostname = "{ADDRESS}"\nopenwire = "tcp://0.0.0.0:{port}"\n'
+    keys = f'hostname = "{ADDRESS}"\nopenwire = "tcp://0.0.0.0:{port}"\nclient_login = false\n'
     keys += f'discovery_uri = "{MULTICAST}?networkInterface=near"'
     with socket.socket(type=socket.SOCK_DGRAM) as listener:
         listener.settimeout(60)

@@ -227,7 +227,8 @@ def test_health_checks_are_not_logged(broker):
 def test_stalled_headers_take_no_slot_and_the_oldest_gives_way(start_broker):
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     address = ("127.0.0.1", free_ports(1)[0])
-    broker = start_broker(f'stomp = "tcp://127.0.0.1:{address[1]}?maximumConnections=1&proxyProtocol=::1+{PROXY}"')
+    stomp_key = f'stomp = "tcp://127.0.0.1:{address[1]}?maximumConnections=1&proxyProtocol=::1+{PROXY}"'
+    broker = start_broker(f"{stomp_key}\nclient_login = false")
     with ExitStack() as stack:
         for _ in range(1024):
             stack.enter_context(dial(address, b"PROXY "))
@@ -238,7 +239,7 @@ def test_stalled_headers_take_no_slot_and_the_oldest_gives_way(start_broker):
 def test_a_proxied_loopback_address_does_not_get_the_default_login(tmp_path):
     login = base64.b64encode(b"admin:admin")
     request = b"GET /api/v1/queues HTTP/1.1\r\nHost: localhost\r\nAuthorization: Basic " + login + b"\r\n\r\n"
-    with Standalone(tmp_path, f'proxy_protocol = "{PROXY}"') as node:
+    with Standalone(tmp_path, f'proxy_protocol = "{PROXY}"\nclient_login = false') as node:
         assert answer(node.address("admin"), request, "127.0.0.1").startswith(b"HTTP/1.1 200")
         for header in (version_1("127.0.0.1"), version_2("::1"), LOCAL):
             assert answer(node.address("admin"), header + request).startswith(b"HTTP/1.1 401")

@@ -23,3 +23,16 @@ def test_a_standby_follows_the_master_and_a_removed_user_stays_removed(groups, s
     assert admitted(group.master(), "stays", "leaves", "later") == ["stays"]
     definitions(two, "restore", 2)
     assert admitted(two, "later") == ["later"]
+
+
+def test_a_standby_without_a_choice_of_login_stops_unless_the_store_has_users(groups, store):
+    # Other machines can reach a port that accepts the PROXY protocol.
+    one, two = groups.create(store, proxy_protocol="127.0.0.2").brokers
+    one.configure(client_login=False).start()
+    assert "client_login is not set" in two.refusal(2 if store.mode == "shared" else 1)
+    define(one, users("shop"))
+    until("its configuration is accepted", lambda: two.command("serve", "--check-config").returncode == 0)
+    two.start()
+    one.stop()
+    until("it takes over", lambda: two.passes("master"))
+    assert admitted(two, "shop", "stranger") == ["shop"]

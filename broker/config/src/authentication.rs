@@ -24,6 +24,8 @@ pub(crate) const LOGIN_FAILURES_MAX: u32 = 10;
 pub struct Authentication {
     /// Clients must log in even if there is no source of users.
     pub is_forced: bool,
+    /// A setting says explicitly that clients need no login.
+    pub is_waived: bool,
     /// The `[[user]]` tables, with distinct names.
     pub users: Vec<ListedUser>,
     /// From the definitions: the groups of users without a password, by user name.
@@ -176,6 +178,7 @@ impl Default for Authentication {
         Self {
             disabled_users: BTreeSet::new(),
             is_forced: false,
+            is_waived: false,
             users: Vec::new(),
             memberships: BTreeMap::new(),
             certificate_memberships: BTreeMap::new(),

@@ -5,6 +5,7 @@ use std::path::Path;
 use crate::keys::Keys;
 use crate::origin::{Origin, Origins};
 use crate::paths::process_variable;
+use crate::{Config, StoreKind};
 
 /// The image sets this variable to `true`. Elsewhere, variables override a TOML file as usual.
 pub(crate) const MARKER: &str = "REPLICAMQ_IMAGE_DEFAULTS";
@@ -19,6 +20,26 @@ const STORE_FILES: [&str; 2] = ["IDENTITY", "JOURNAL"];
 
 pub(crate) fn is_in_use() -> bool {
     process_variable(MARKER).is_some_and(|value| value == "true")
+}
+
+fn holds_store(directory: &Path) -> bool {
+    STORE_FILES.iter().any(|name| directory.join(name).exists())
+}
+
+impl Config {
+    /// Whether this is a single broker in the image, whose generated messaging user no other node would need to know.
+    pub fn may_generate_user(&self) -> bool {
+        is_in_use()
+            && matches!(self.store, StoreKind::Replicated | StoreKind::Memory)
+            && self.cluster.is_none()
+            && self.site.is_none()
+            && self.definitions_file.is_none()
+    }
+
+    /// Whether a broker has used the data directory.
+    pub fn has_used_directory(&self) -> bool {
+        self.uses_directory() && holds_store(&self.directory)
+    }
 }
 
 /// Discards the variable for `key` if it has the image's value.
@@ -53,7 +74,7 @@ pub(crate) fn yield_to(file: &Keys, given: &mut Keys, origins: &mut Origins) -> 
     if !is_variable || given.directory.as_deref() != Some(volume) || wanted == volume {
         return None;
     }
-    if STORE_FILES.iter().any(|name| volume.join(name).exists()) {
+    if holds_store(volume) {
         return Some(format!(
             "the broker uses {DIRECTORY} instead of the file's directory, because it holds a store: to switch, stop the broker and move its content to {}",
             wanted.display()

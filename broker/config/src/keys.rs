@@ -194,7 +194,7 @@ keys! {
         anonymous_group: String, "REPLICAMQ_ANONYMOUS_GROUP", "GROUP", Reload, Replaced, UsersIfSet(10);
         /// When anonymous_access also admits a client whose credentials identify no user: never, no_password (it sent only a name) or always [default: never]
         anonymous_fallback: AnonymousFallback, "REPLICAMQ_ANONYMOUS_FALLBACK", "WHEN", Reload, Replaced, UsersIfSet(11);
-        /// Whether clients must log in; true without a source of users rejects all clients, except through anonymous_access: true or false [default: true with a source of users]
+        /// Whether clients must log in, unless the definitions have users or require_login; a client port beyond loopback needs this key or users; true without users rejects all clients, except through anonymous_access: true or false [default: true with a source of users]
         client_login: bool, "REPLICAMQ_CLIENT_LOGIN", "BOOL", Reload, Replaced, NoDigest;
         /// File of the first definitions (users, rules and policies), which the master enforces and stores if the store has none
         definitions_file: PathBuf, "REPLICAMQ_DEFINITIONS_FILE", "FILE", Restart, Kept, NoDigest;
@@ -272,7 +272,7 @@ keys! {
         admin_users_properties: PathBuf, "REPLICAMQ_ADMIN_USERS_PROPERTIES", "FILE", Reload, Replaced, NoDigest;
         /// File of group=user,user lines for the users of admin_users_properties
         admin_groups_properties: PathBuf, "REPLICAMQ_ADMIN_GROUPS_PROPERTIES", "FILE", Reload, Replaced, NoDigest;
-        /// Whether gRPC admin calls need a login even if there is no security token: true or false [default: true with roles or permission rules]
+        /// Whether gRPC admin calls from loopback need a login even if there is no security token; other calls always need one: true or false [default: true with roles or permission rules]
         admin_login: bool, "REPLICAMQ_ADMIN_LOGIN", "BOOL", Reload, Kept, NoDigest;
         /// Whether admin_login also turns on when stored definitions make clients log in: true or false [default: false]
         admin_login_with_users: bool, "REPLICAMQ_ADMIN_LOGIN_WITH_USERS", "BOOL", Restart, Kept, NoDigest;
@@ -342,6 +342,8 @@ keys! {
         secondary_token: Secret, "REPLICAMQ_SECONDARY_TOKEN", "SECRET", Restart, Kept, NoDigest;
         /// File containing the second token, as an alternative to secondary_token
         secondary_token_file: PathBuf, "REPLICAMQ_SECONDARY_TOKEN_FILE", "FILE", Restart, Kept, NoDigest;
+        /// Whether nodes that send no security token may replicate and forward admin calls, for adding a token in rolling restarts; a wrong token is always refused: true or false [default: false]
+        accept_peers_without_token: bool, "REPLICAMQ_ACCEPT_PEERS_WITHOUT_TOKEN", "BOOL", Restart, Kept, NoDigest;
         /// Maximum interval between heartbeats from the master to the replicas; must be shorter than lease [default: 50ms]
         heartbeat: Interval, "REPLICAMQ_HEARTBEAT", "TIME", Restart, Kept, NoDigest;
         /// Time without contact with a quorum after which the master stops serving clients; must be shorter than suspicion; for the shared and sql stores, the time without a renewal of the lock, 500ms to 1h [default: 500ms; 5s for shared, 1500ms for sql]

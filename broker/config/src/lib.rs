@@ -149,6 +149,8 @@ pub struct Config {
     pub security_token: Option<Secret>,
     /// Accepted like `security_token`, but never sent. Set only together with it.
     pub secondary_token: Option<Secret>,
+    /// Other nodes may replicate and forward admin calls without sending a token.
+    pub accepts_peers_without_token: bool,
     /// Where clients connect; none: they cannot. Those for STOMP come first.
     pub clients: Vec<ClientPort>,
     /// Threads for client connections; with 0 they run on the node's thread.
@@ -162,6 +164,8 @@ pub struct Config {
     /// The receivers to which WS-Notification may push.
     pub push_targets: Vec<PushTarget>,
     pub authentication: Authentication,
+    /// The image's messaging user, who applies while nothing else says whether clients must log in. The runtime sets it.
+    pub generated_user: Option<ListedUser>,
     /// The definitions for a store that has none.
     pub definitions_file: Option<PathBuf>,
     /// The security token is also the password of the user `admin`.

@@ -214,7 +214,7 @@ fn a_secret_file_may_end_its_line() {
 
 #[test]
 fn an_open_replication_port_without_a_token_is_warned_of() {
-    let open = warnings("zk_address = \"a\"\nstomp = \"none\"");
+    let open = warnings("zk_address = \"a\"\naccept_peers_without_token = true");
     assert!(
         open.iter()
             .any(|text| text.contains("without a security_token")),

@@ -13,7 +13,7 @@ use tokio::runtime::Runtime;
 use tokio::sync::{mpsc, watch};
 
 pub use self::builder::Builder;
-use crate::admin::definitions::{Basis, Effective};
+use crate::admin::definitions::{Basis, Effective, login_choice};
 use crate::admin::{ASKED_MAX, Admin, AdminHandle, HttpRoutes};
 use crate::auth::Authenticator;
 use crate::base::io_threads::{SHUTDOWN_MAX, STACK_BYTES};
@@ -44,7 +44,7 @@ impl Broker {
     }
 
     pub(crate) fn launch(
-        config: Config,
+        mut config: Config,
         observer: Option<Arc<dyn Observer>>,
         http: Option<HttpRoutes>,
         gateways: Gateways,
@@ -62,6 +62,7 @@ impl Broker {
         let (stop, stopped) = watch::channel(false);
         let (state_sender, state) = watch::channel(State::default());
         let (asking, asked) = mpsc::channel(ASKED_MAX);
+        login_choice::provide_user(&mut config);
         let loaded = Effective::load(Arc::new(config.clone()), Basis::at_start(&config));
         let (effective, users) = loaded.map_err(Error::of_node)?;
         let authenticator = Arc::new(Authenticator::with_sources(users));

@@ -91,7 +91,7 @@ fn check_definitions(loaded: &Loaded) -> Result<Vec<String>, Refusal> {
         return Err(loaded.refuse("definitions_file", problem, remedy));
     }
     let mut open = own.with_definitions(&Definitions::read(path)?)?.exposures();
-    open.retain(|it| own.exposures().contains(it));
+    open.retain(|it| own.exposures().contains(it) || !own.authentication.is_required());
     Ok(open
         .into_iter()
         .map(|(risk, remedy)| format!("{risk}; {remedy}"))

@@ -7,6 +7,7 @@ use replicamq_proto::admin::v1::{NodeReload, ReloadRequest, ReloadResponse};
 
 pub(crate) use crate::admin::HttpRoutes;
 pub use crate::admin::definitions::definitions_from_files;
+pub use crate::admin::definitions::login_choice::check_open_ports;
 pub use crate::admin::{
     AdminError, AdminHandle, Caller, Host, PeerInfo, Role, Source, parse_authorization,
 };

@@ -131,6 +131,7 @@ pub(crate) async fn serve(
     tasks.spawn(controls.admin.clone().keep_definitions_copy());
     let mut tracker = JoinSet::new();
     tracker.spawn(controls.admin.clone().track_definitions());
+    tracker.spawn(controls.admin.clone().confirm_login_choice());
     let (addresses, told) = watch::channel(Addresses::default());
     let addresses = config.update_cluster_clients.then_some(addresses);
     let (lease, held) = watch::channel(0);
@@ -162,7 +163,7 @@ pub(crate) async fn serve(
         damaged: false,
         has_joined: false,
     };
-    // The node is cancelled only if another task has panicked, or if it cannot enforce the definitions.
+    // The node is cancelled only if another task has panicked, or if it cannot start with the definitions.
     tokio::select! {
         biased;
         lived = process.supervise(&mut ports) => lived?,

@@ -269,6 +269,8 @@ pub(crate) fn serve(
     };
     let mut loaded = arguments.load()?;
     host::prepare(&mut loaded)?;
+    // The image's entry point reads the printed configuration to decide which users to add.
+    let open_ports = host::check_open_ports(&mut loaded);
     if args.check_config {
         let shown = loaded.to_toml();
         if let Some(file) = &arguments.file {
@@ -278,11 +280,13 @@ pub(crate) fn serve(
             .lines()
             .try_for_each(terminal::line)
             .map_err(terminal::Output)?;
+        open_ports?;
         for warning in &loaded.warnings {
             terminal::remark(&format!("warning: {warning}"));
         }
         return Ok(ExitCode::SUCCESS);
     }
+    open_ports?;
     let filter = logging::start(&loaded.config.log, loaded.config.log_format)?;
     let source = Arc::new(Source::new(arguments, filter));
     tracing::info!("starting ReplicaMQ {}", env!("CARGO_PKG_VERSION"));

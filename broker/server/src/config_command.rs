@@ -94,6 +94,7 @@ pub(crate) fn load(conversion: &Conversion) -> anyhow::Result<Loaded> {
 fn check_startup(conversion: &Conversion) -> anyhow::Result<Config> {
     let mut loaded = load(conversion)?;
     host::prepare(&mut loaded)?;
+    host::check_open_ports(&mut loaded)?;
     check_addresses(&loaded.config)?;
     Ok(loaded.config)
 }

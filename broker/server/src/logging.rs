@@ -23,7 +23,7 @@ impl Filter {
     }
 }
 
-/// Audit lines and the generated console password are logged at every level except `off`, unless the filter names them.
+/// Audit lines and the generated passwords are logged at every level except `off`, unless the filter names them.
 /// The HTTP client and the WebSocket library are silent, because their traces contain tokens.
 fn parse(filter: &str) -> Result<EnvFilter, ParseError> {
     if filter

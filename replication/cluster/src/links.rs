@@ -56,6 +56,8 @@ pub struct LinkConfig {
     pub token: Option<String>,
     /// A second token that is accepted but not sent.
     pub secondary_token: Option<String>,
+    /// Nodes that send no token are accepted too.
+    pub is_token_optional: bool,
     /// `None`: clear text only.
     pub tls: Option<LinkTls>,
     /// The replication port.
@@ -163,12 +165,6 @@ impl Links {
         };
         let listener = incoming::bind(config.bind).map_err(bind)?;
         let address = listener.local_addr().map_err(bind)?;
-        if token.is_none() && !config.requires_tls() && !address.ip().is_loopback() {
-            tracing::warn!(
-                %address,
-                "replication is unauthenticated and open to anyone who can reach this address: set security_token, or bind to loopback"
-            );
-        }
         let (sender, items) = mpsc::channel(EVENTS_MAX);
         let shared = Arc::new(Shared {
             config,

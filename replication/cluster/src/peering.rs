@@ -107,6 +107,7 @@ impl Peering {
     ) -> InterceptedService<PeeringServer<Self>, impl Interceptor + Clone> {
         let mut check = TokenCheck::replication(self.0.token.clone())
             .with_secondary(secondary)
+            .optional(self.0.config.is_token_optional)
             .requiring_tls(self.is_confidential());
         let peering = self.clone();
         let guard = move |request: Request<()>| {

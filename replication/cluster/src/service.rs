@@ -47,6 +47,7 @@ pub(crate) fn service(
 ) -> InterceptedService<Layered<MapResponse<Server, Install>, Server>, TokenCheck> {
     let check = TokenCheck::replication(shared.token.clone())
         .with_secondary(secondary)
+        .optional(shared.config.is_token_optional)
         .requiring_tls(shared.config.requires_tls());
     let message_bytes_max = shared.config.message_bytes_max.max(CHUNK_MESSAGE_BYTES_MAX);
     let server = ReplicationServer::new(Service { shared, snapshots })

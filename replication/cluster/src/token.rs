@@ -38,6 +38,8 @@ pub(crate) struct TokenCheck {
     token: Token,
     /// Also accepted, while the token is being changed.
     secondary: Token,
+    /// A request without any token is accepted, while a token is being added.
+    is_optional: bool,
     requires_tls: bool,
     quiet: Arc<Quiet>,
 }
@@ -45,6 +47,13 @@ pub(crate) struct TokenCheck {
 impl TokenCheck {
     pub(crate) fn with_secondary(self, secondary: Token) -> Self {
         Self { secondary, ..self }
+    }
+
+    pub(crate) fn optional(self, is_optional: bool) -> Self {
+        Self {
+            is_optional,
+            ..self
+        }
     }
 
     /// Refuses requests in clear text, whatever their token.
@@ -59,6 +68,7 @@ impl TokenCheck {
         Self {
             token,
             secondary: None,
+            is_optional: false,
             requires_tls: false,
             quiet: Arc::default(),
         }
@@ -68,9 +78,9 @@ impl TokenCheck {
         let Some(token) = &self.token else {
             return true;
         };
-        let given = metadata
-            .get(TOKEN)
-            .map_or(&b""[..], MetadataValue::as_encoded_bytes);
+        let Some(given) = metadata.get(TOKEN).map(MetadataValue::as_encoded_bytes) else {
+            return self.is_optional;
+        };
         let mut accepted = std::iter::once(token).chain(&self.secondary);
         accepted.any(|token| token.as_encoded_bytes().ct_eq(given).into())
     }
@@ -121,6 +131,15 @@ mod tests {
             let said = answer(&mut check, wrong).unwrap_err();
             assert!(said.contains("on every node"), "{said}");
         }
+    }
+
+    #[tokio::test]
+    async fn an_optional_token_may_be_missing_but_not_wrong() {
+        let token = Some(MetadataValue::from_static("right"));
+        let mut check = TokenCheck::replication(token).optional(true);
+        let given = [None, Some("right"), Some("wrong"), Some("")];
+        let admitted = given.map(|token| answer(&mut check, token).is_ok());
+        assert_eq!(admitted, [true, true, false, false]);
     }
 
     #[tokio::test]

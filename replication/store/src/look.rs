@@ -3,10 +3,12 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use replicamq_log::{Disk, DryDisk, Fill, Floor, LogOptions};
 use replicamq_quorum::{Epoch, Position, Sequence};
 
 use crate::directory::{self, Small};
+use crate::table::offline::ReadOnly;
 use crate::table::{self, Table, TableError};
 use crate::{Damage, Identity, OpenError, Options, SyncMode, lock};
 
@@ -94,6 +96,28 @@ pub struct IntactLog {
 }
 
 impl Seen {
+    /// Whose a directory is, and the pairs in its table files whose keys begin with one of `kinds`. Changes that are only
+    /// in the log are missing. A broker may have the directory open. `None` if it cannot be read.
+    #[must_use]
+    pub fn flushed(path: &Path, kinds: &[u8]) -> Option<(Identity, Vec<(Bytes, Bytes)>)> {
+        let options = Options::new(path, &directory::owner(path).ok()??);
+        let disk: Arc<dyn Disk> = Arc::new(DryDisk::default());
+        let Small {
+            identity, notes, ..
+        } = Small::mend(&disk, path, &options).ok()?;
+        let generation = directory::generation_path(path, notes.generation());
+        let table = ReadOnly::open(&generation.join(directory::STORE)).ok()?;
+        let mut pairs = Vec::new();
+        for &kind in kinds {
+            let scanned = table.scan((&[kind], &[kind + 1]), |key, value| {
+                pairs.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
+                true
+            });
+            scanned.ok()?;
+        }
+        Some((identity, pairs))
+    }
+
     /// Like [`look`] for the log alone, in a directory that has a store. `None` if the node could not vote with that log.
     pub fn intact_log(options: &Options) -> Result<Option<IntactLog>, OpenError> {
         let path = &options.directory;

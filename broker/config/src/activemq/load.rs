@@ -257,6 +257,10 @@ impl Conversion {
     fn keys_for_serve(&self, given: &mut Keys, origins: &mut Origins) -> Result<Keys, Refusal> {
         yield_defaults(&self.keys(&mut Origins::default())?, given, origins);
         let mut keys = self.keys(origins)?;
+        if keys.client_login == Some(false) && given.client_login.is_none() {
+            // No element of the XML says so, and users from flags and variables may therefore override it.
+            origins.remove("client_login");
+        }
         if self.has_default_ports {
             limit_default_ports(&mut keys, given);
         }

@@ -33,6 +33,10 @@ pub(super) fn translate(document: &Document, broker: &Element, out: &mut Output)
     tls::translate(document, broker, out);
     let client_realm = users::translate(document, broker, out);
     permissions::translate(document, broker, out);
+    if out.get("client_login").is_none() {
+        // Without an authentication plugin, the broker's clients have no passwords.
+        out.set("client_login", false, broker);
+    }
     console::translate(document, client_realm.as_deref(), out);
     let reason = "JMSXUserID is always the authenticated name";
     match broker.peek("useAuthenticatedPrincipalForJMSXUserID") {

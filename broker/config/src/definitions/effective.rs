@@ -104,6 +104,11 @@ impl Definitions {
         self.access().require_login == Some(false)
     }
 
+    /// Whether the definitions say if clients must log in. Otherwise, each node's `client_login` applies.
+    pub fn decides_login(&self) -> bool {
+        self.requires_login() || self.waives_login()
+    }
+
     fn allows(&self, source: &str) -> bool {
         self.settings
             .list("identity_sources")
@@ -135,7 +140,8 @@ impl Definitions {
             users.map(|user| (user.name, user.groups)).collect()
         };
         let mut authentication = Authentication {
-            is_forced: self.requires_login(),
+            is_forced: self.requires_login() || own.is_forced && !self.waives_login(),
+            is_waived: self.waives_login() || own.is_waived && !self.requires_login(),
             disabled_users: self.settings.list("disabled_users").collect(),
             users: self.accounts(UserKind::Client),
             memberships: memberships(UserKind::Client),

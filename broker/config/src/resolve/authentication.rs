@@ -11,6 +11,7 @@ use crate::clients::ClientAuth;
 use crate::dn::Dn;
 use crate::jasypt::{self, Jasypt};
 use crate::keystore::StoreAccess;
+use crate::origin::Origin;
 use crate::paths::Variables;
 use crate::refusal::Refusal;
 use crate::secrets::read_token;
@@ -38,6 +39,7 @@ impl Resolver {
         let name = |key: &Option<String>| key.clone().unwrap_or_else(|| ANONYMOUS.to_owned());
         let mut authentication = Authentication {
             is_forced: self.keys.client_login == Some(true),
+            is_waived: false,
             users: self.listed_users()?,
             memberships: BTreeMap::new(),
             certificate_memberships: BTreeMap::new(),
@@ -62,11 +64,16 @@ impl Resolver {
         if !authentication.is_required() {
             self.reject_prefixed("anonymous_", SOURCES)?;
             self.reject_prefixed("groups_properties", SOURCES)?;
-        } else if self.keys.client_login == Some(false) {
+            authentication.is_waived = self.keys.client_login == Some(false);
+        } else if self.keys.client_login == Some(false)
+            && *self.origins.of("client_login") != Origin::Default
+        {
             let problem = "client_login = false contradicts the configured users".to_owned();
             let refusal = self.refuse("client_login", problem);
             return Err(refusal.cure("remove client_login, or set anonymous_access = true"));
         } else {
+            // The default of an activemq.xml yields to users from flags and variables.
+            self.keys.client_login.take_if(|is_required| !*is_required);
             authentication.anonymous = *self.keys.anonymous_access.get_or_insert(false);
         }
         Ok(authentication)

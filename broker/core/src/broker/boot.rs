@@ -82,6 +82,9 @@ pub struct Boot {
 }
 
 impl Boot {
+    /// The first bytes of the keys that [`Self::definitions`] needs.
+    pub const DEFINITIONS_KINDS: [u8; 2] = [definitions::REVISION_KIND, definitions::CURRENT_KIND];
+
     /// Nothing is read yet.
     #[must_use]
     pub fn new(limits: Limits) -> Self {

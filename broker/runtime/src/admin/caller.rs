@@ -67,7 +67,7 @@ pub struct Caller {
     pub address: Option<SocketAddr>,
     /// Why this request may change nothing, whatever the role: it may have been forged by another web site.
     pub read_only: Option<&'static str>,
-    /// Set for a caller without credentials, who may not read or send messages, whatever the role.
+    /// Set for a local caller without credentials, who may not read or send messages, whatever the role.
     pub(crate) anonymous: Option<Source>,
     /// The node that forwarded the request. Such a request is not forwarded again.
     pub(crate) via: Option<String>,

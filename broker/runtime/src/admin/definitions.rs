@@ -6,6 +6,7 @@ mod copy;
 mod files;
 mod follow;
 mod lockout;
+pub(crate) mod login_choice;
 pub(crate) mod passwords;
 mod rights;
 mod stored;

@@ -11,7 +11,6 @@ use tonic::{Request, Status};
 
 use super::audit::{Audit, Change};
 use super::forward::{Timeout, forward};
-use super::source::Source;
 use super::touched::Touched;
 use super::{AdminError, AdminHandle, Role};
 
@@ -105,12 +104,12 @@ fn admit(
     action: &'static str,
     object: String,
 ) -> Result<Change, AdminError> {
-    let needs_login = |source: &Source| match does {
+    let needs_login = || match does {
         Does::Views | Does::Changes => false,
         Does::Reads | Does::Sends => true,
-        Does::Replays => !(source.is_local && admin.authenticator().admits_anonymous()),
+        Does::Replays => !admin.authenticator().admits_anonymous(),
     };
-    if let Some(source) = admin.caller.anonymous.filter(needs_login) {
+    if let Some(source) = admin.caller.anonymous.filter(|_| needs_login()) {
         let reason = admin.shared.guard.refuse_anonymous(source);
         return Err(AdminError::Unauthenticated(reason));
     }

@@ -82,7 +82,7 @@ impl Guard {
         self.settings().tokens.first().cloned()
     }
 
-    /// Whether gRPC calls need no credentials, except to read or send messages.
+    /// Whether gRPC calls from loopback need no credentials, except to read or send messages.
     pub(super) fn is_open(&self) -> bool {
         let settings = self.settings();
         settings.tokens.is_empty() && !settings.requires_login

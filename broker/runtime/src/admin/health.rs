@@ -1,5 +1,6 @@
 //! Whether a node is live, ready or master, and whether it can be stopped.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use replicamq_cluster::is_too_old;
@@ -20,7 +21,14 @@ impl AdminHandle {
     pub fn local_health(&self) -> wire::HealthResponse {
         let lacks_definitions = matches!(self.effective().basis, Basis::Pending);
         let vitals = self.monitor().vitals();
-        vitals.health(clock::monotonic_ms(), lacks_definitions)
+        let mut health = vitals.health(clock::monotonic_ms(), lacks_definitions);
+        let awaits_choice = &self.shared.reloader.awaits_login_choice;
+        if health.is_ready && awaits_choice.load(Ordering::Relaxed) {
+            (health.is_ready, health.is_master, health.is_leader) = (false, false, false);
+            "the node has no users and no client_login, and has not received definitions that replace them"
+                .clone_into(&mut health.not_ready_reason);
+        }
+        health
     }
 
     /// A caller without a role gets only [`Self::local_health`].

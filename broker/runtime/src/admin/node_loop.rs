@@ -42,8 +42,8 @@ pub(crate) trait NodeLoop {
     /// Why there is no link to the other site.
     fn site_link_error(&self) -> Option<String>;
 
-    /// The id of the definitions that the master advertises, if another node is master.
-    fn master_definitions(&self) -> Option<&str>;
+    /// The digest of users, rules and definitions that the master advertises, if another node is master.
+    fn master_access(&self) -> Option<&replicamq_cluster::AccessDigest>;
 
     /// Whether `process` is the registered process of the member `node`.
     fn is_member(&self, node: &NodeId, process: &str) -> bool;

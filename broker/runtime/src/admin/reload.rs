@@ -4,6 +4,7 @@
 //! files, and changes nothing if any are invalid. An unreachable node does not hold up the others.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -16,7 +17,7 @@ use tokio::time::{sleep, timeout};
 
 use super::audit::{Audit, custom};
 use super::calls::rpc;
-use super::definitions::{Effective, is_replaced};
+use super::definitions::Effective;
 use super::forward::forward;
 use super::{AdminError, AdminHandle, drift};
 use crate::auth::Sources;
@@ -35,6 +36,8 @@ pub(super) struct Reloader {
     pub(super) turn: Mutex<()>,
     pub(super) elected: Arc<Notify>,
     pub(super) is_idle: watch::Sender<bool>,
+    /// Set while only definitions that this node has not seen yet can say whether its clients must log in.
+    pub(super) awaits_login_choice: AtomicBool,
     effective: watch::Sender<Effective>,
     digest: watch::Sender<Option<AccessDigest>>,
 }
@@ -46,6 +49,7 @@ impl Reloader {
             turn: Mutex::default(),
             elected: Arc::default(),
             is_idle: watch::Sender::new(false),
+            awaits_login_choice: AtomicBool::new(effective.login_refusal.is_some()),
             effective: watch::Sender::new(effective),
             digest: watch::Sender::new(None),
         }
@@ -84,9 +88,12 @@ fn prepare(source: &dyn ConfigSource, running: &Effective) -> anyhow::Result<Pre
     let reloaded = own.reloaded(loaded.config).map_err(anyhow::Error::msg)?;
     let basis = running.basis.reloaded(&reloaded.config)?;
     let mut applied = reloaded.applied;
-    applied.retain(|key| uses_files || !is_replaced(key));
+    applied.retain(|key| !running.basis.ignores(key));
     applied.extend((basis.id() != running.basis.id()).then_some("definitions_file"));
     let (effective, sources) = Effective::load(Arc::new(reloaded.config), basis)?;
+    if let (None, Some(refusal)) = (&running.login_refusal, &effective.login_refusal) {
+        return Err(refusal.clone().into());
+    }
     loaded.warnings.extend(effective.warnings());
     Ok(Prepared {
         effective,

@@ -30,7 +30,8 @@ impl Operator {
 impl Authenticator {
     /// Whether messaging users or console users are configured. Definitions can change this.
     pub(crate) fn has_accounts(&self) -> bool {
-        self.has_users() || !self.sources().0.config.console.is_empty()
+        let (sources, _) = self.sources();
+        sources.config.is_required() && !sources.is_fallback || !sources.config.console.is_empty()
     }
 
     /// A console user hides a messaging user of the same name.

@@ -49,6 +49,8 @@ pub(crate) struct Sources {
     pub(super) config: Authentication,
     /// The accounts come from definitions.
     pub(crate) is_defined: bool,
+    /// Clients must log in only because no setting says otherwise. That does not replace the built-in user.
+    pub(crate) is_fallback: bool,
     /// The node's issuers while no definitions allow them. Their keys are loaded, and their tokens refused.
     pub(crate) disabled_issuers: Vec<Issuer>,
     pub(crate) disablings: Disablings,
@@ -81,6 +83,7 @@ impl Sources {
         Ok(Self {
             config: config.clone(),
             is_defined: false,
+            is_fallback: false,
             disabled_issuers: Vec::new(),
             disablings: Disablings::default(),
             loaded: files.last().fingerprint(),

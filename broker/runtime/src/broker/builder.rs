@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use replicamq_config::{Embedded, StoreKind};
 
+use crate::admin::definitions::login_choice::check_open_ports;
 use crate::{Broker, Error, Gateways, config};
 
 /// Configures a [`Broker`].
@@ -89,6 +90,7 @@ impl Builder {
     /// Makes the broker the node `node` of a cluster. `zookeeper` is a comma-separated list of `host:port`.
     ///
     /// A cluster has three nodes unless `replicas` is set. Nodes on one machine need different values for `bind`.
+    /// Unless `bind` is on loopback, they also need a `security_token` or required TLS.
     pub fn cluster(self, zookeeper: &str, node: &str) -> Self {
         self.set("zk_address", zookeeper).set("node", node)
     }
@@ -146,6 +148,7 @@ impl Builder {
             return Err(Error::Config(problem.to_owned()));
         }
         config::prepare(&mut loaded).map_err(invalid)?;
+        check_open_ports(&mut loaded).map_err(invalid)?;
         for warning in &loaded.warnings {
             // Log filters select these lines by their released target.
             tracing::warn!(target: "replicamq::builder", "{warning}");

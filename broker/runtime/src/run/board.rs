@@ -230,14 +230,14 @@ impl Board {
         }
     }
 
-    /// The id of the definitions that the node at [`Self::master`] advertises.
-    pub(crate) fn master_definitions(&self) -> Option<&str> {
+    /// The digest that the node at [`Self::master`] advertises.
+    pub(crate) fn master_access(&self) -> Option<&replicamq_cluster::AccessDigest> {
         let master = match (&self.group, &self.role) {
             (Some(group), _) => &group.master.as_ref()?.0,
             (None, Role::Replica { master, .. }) => master,
             (None, _) => return None,
         };
-        Some(&self.access_of(master)?.definitions)
+        self.access_of(master)
     }
 
     /// The protection that this node enforces and `node` does not share.

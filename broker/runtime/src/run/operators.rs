@@ -84,8 +84,8 @@ impl NodeLoop for Engine {
         self.site.link_error()
     }
 
-    fn master_definitions(&self) -> Option<&str> {
-        self.board.master_definitions()
+    fn master_access(&self) -> Option<&replicamq_cluster::AccessDigest> {
+        self.board.master_access()
     }
 
     fn is_member(&self, node: &NodeId, process: &str) -> bool {

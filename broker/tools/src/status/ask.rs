@@ -1,5 +1,6 @@
 //! Makes one admin call over gRPC, and explains its failure.
 
+use std::net::UdpSocket;
 use std::path::Path;
 use std::time::Duration;
 
@@ -54,8 +55,12 @@ impl Access {
             path: path.display().to_string(),
         })?;
         let everywhere = admin.bind.is_unspecified();
-        // The certificate names the advertised host.
-        let address = if everywhere || config.admin_tls {
+        // Without a token, only a call from loopback needs no login. The certificate names the advertised host.
+        let prefers_loopback = everywhere && config.security_token.is_none() && !config.admin_tls;
+        let address = if prefers_loopback && is_this_machine(&admin.advertised) {
+            let is_ipv6 = admin.bind.host.contains(':');
+            Address::new(if is_ipv6 { "::1" } else { "127.0.0.1" }, admin.bind.port)
+        } else if everywhere || config.admin_tls {
             admin.advertised
         } else {
             admin.bind
@@ -70,6 +75,11 @@ impl Access {
             authorization: None,
         })
     }
+}
+
+/// Only the addresses of this machine can be bound.
+fn is_this_machine(address: &Address) -> bool {
+    UdpSocket::bind((&*address.host, 0)).is_ok()
 }
 
 /// Its methods are the calls that [`call`] makes.

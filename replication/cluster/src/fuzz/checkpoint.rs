@@ -162,6 +162,7 @@ fn shared() -> Shared {
             incarnation: "b-1".to_owned(),
             token: None,
             secondary_token: None,
+            is_token_optional: false,
             tls: None,
             bind: ([127, 0, 0, 1], 0).into(),
             message_bytes_max: 1 << 20,

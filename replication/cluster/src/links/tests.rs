@@ -37,6 +37,7 @@ fn config(node: &str) -> LinkConfig {
         incarnation: format!("{node}-1"),
         token: Some("secret".to_owned()),
         secondary_token: None,
+        is_token_optional: false,
         tls: None,
         bind: "127.0.0.1:0".parse().unwrap(),
         message_bytes_max: 8 << 20,

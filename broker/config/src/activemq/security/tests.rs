@@ -186,8 +186,7 @@ fn a_missing_login_config_stops_the_broker_until_its_plugin_is_waived() {
         ..Case::default()
     }
     .convert()
-    .has("")
-    .lacks("client_login");
+    .has("client_login = false");
     realm("a.B needed").stops("login.config:2");
 }
 
@@ -346,7 +345,7 @@ fn jetty_gives_the_console_its_address_users_and_roles() {
     };
     convert("")
         .has("admin = 'tcp://0.0.0.0:9161'\nadmin_realm = 'CONF/realm'\nadmin_groups = 'admin'\nmonitor_groups = 'user'")
-        .lacks("client_login");
+        .has("client_login = false");
     convert("<bean class='org.eclipse.jetty.server.handler.InetAccessHandler'/>")
         .has("admin = 'tcp://127.0.0.1:9161'");
     let secure = "<bean id='f' class='org.eclipse.jetty.util.ssl.SslContextFactory$Server' p:keyStorePath='/ks' p:keyStorePassword='OBF:1v2j1uum1xtv1zej1zer1xtn1uvk1v1v'/>

@@ -12,8 +12,8 @@ use super::POLL_MS;
 pub(super) const TOKEN: u64 = 1 << 39;
 
 /// Kinds of keys in the core's keyspace. The core bounds the size of both ranges.
-const REVISION_KIND: u8 = b'E';
-const DOCUMENT_KIND: u8 = b'C';
+const REVISION_KIND: u8 = Boot::DEFINITIONS_KINDS[0];
+const DOCUMENT_KIND: u8 = Boot::DEFINITIONS_KINDS[1];
 
 type Pairs = Vec<(Bytes, Bytes)>;
 

@@ -4,9 +4,12 @@ use std::fmt;
 use std::sync::Arc;
 
 use anyhow::{Context, ensure};
-use replicamq_config::{Authentication, Config, DEFINITIONS_BYTES_MAX, Definitions, Roles};
+use replicamq_config::{
+    Authentication, Config, DEFINITIONS_BYTES_MAX, Definitions, Refusal, Roles,
+};
 use replicamq_core::admin::StoredDefinitions;
 
+use super::login_choice::Stored;
 use super::{copy, files};
 use crate::auth::{Disablings, Sources, digest};
 
@@ -59,12 +62,12 @@ pub(crate) enum Basis {
 }
 
 impl Basis {
-    /// Blocks while it reads the last copy.
+    /// Blocks while it reads the last copy or the store.
     pub(crate) fn at_start(own: &Config) -> Self {
-        match copy::read(own) {
-            Ok(Some(document)) => Self::Known(document),
-            Ok(None) if own.definitions_file.is_none() => Self::Files,
-            Ok(None) => Self::Pending,
+        match Stored::read(own) {
+            Ok(Stored::Found(document)) => Self::Known(document),
+            Ok(_) if own.definitions_file.is_none() => Self::Files,
+            Ok(_) => Self::Pending,
             Err(error) => {
                 tracing::warn!(
                     "{error:#}; only the security token is accepted until the definitions are loaded"
@@ -83,7 +86,7 @@ impl Basis {
         }
         // The file from `cluster init` has no messaging users, and must not open a broker that was secured later.
         if last.is_some_and(Definitions::requires_login) {
-            first = first.filter(|it| it.requires_login() || it.waives_login());
+            first = first.filter(Definitions::decides_login);
         }
         if let version @ 1.. = self.version() {
             let source = if first.is_some() {
@@ -111,6 +114,14 @@ impl Basis {
 
     pub(crate) fn is_files(&self) -> bool {
         matches!(self, Self::Files)
+    }
+
+    /// Whether the node's own value of a key or table has no effect.
+    pub(crate) fn ignores(&self, key: &str) -> bool {
+        match self.document() {
+            Some(it) if key == "client_login" => it.definitions.decides_login(),
+            _ => !self.is_files() && files::is_replaced(key),
+        }
     }
 
     pub(super) fn document(&self) -> Option<&Arc<Document>> {
@@ -169,6 +180,8 @@ pub(crate) struct Effective {
     /// The protection that the node would enforce as master. It differs from `config` while the node waits for
     /// definitions and rejects all clients.
     pub(crate) protection: Protection,
+    /// Set if nothing says whether clients from other machines must log in. The node then rejects all clients.
+    pub(crate) login_refusal: Option<Refusal>,
 }
 
 impl Effective {
@@ -179,7 +192,13 @@ impl Effective {
             Basis::Pending => Arc::new(closed(&own)),
             Basis::First(it) | Basis::Known(it) => Arc::new(own.with_definitions(&it.definitions)?),
         };
-        let mut sources = Sources::load(&config.authentication)?;
+        let first = matches!(basis, Basis::Pending).then(|| files::first_config(&own));
+        let first = first.flatten();
+        let as_master = first.as_ref().unwrap_or(&*config);
+        let protection = Protection::of(as_master);
+        let login_refusal = as_master.check_client_login().err();
+        let login_refusal = login_refusal.filter(|_| own.generated_user.is_none());
+        let mut sources = load_sources(&config)?;
         sources.is_defined = !basis.is_files();
         sources.disablings = Disablings::of(basis.version(), &config.authentication.disabled_users);
         if config.authentication.issuers.is_empty() {
@@ -187,13 +206,12 @@ impl Effective {
                 .disabled_issuers
                 .clone_from(&own.authentication.issuers);
         }
-        let first = matches!(basis, Basis::Pending).then(|| files::first_protection(&own));
-        let protection = first.flatten().unwrap_or_else(|| Protection::of(&config));
         let effective = Self {
             own,
             basis,
             config,
             protection,
+            login_refusal,
         };
         Ok((effective, sources))
     }
@@ -206,7 +224,8 @@ impl Effective {
         let mut warnings = document
             .definitions
             .source_warnings(&self.own.authentication);
-        let keys = files::replaced_keys(&self.own);
+        let mut keys = files::replaced_keys(&self.own);
+        keys.retain(|key| self.basis.ignores(key));
         if !keys.is_empty() {
             warnings.push(format!(
                 "the cluster's definitions are in force, so these settings of this node are ignored: {}; remove them, and use `replicamq definitions apply`",
@@ -215,6 +234,20 @@ impl Effective {
         }
         warnings
     }
+}
+
+/// Ports beyond loopback are never open by default: without a choice, they admit only the generated user, if there is one.
+fn load_sources(config: &Config) -> anyhow::Result<Sources> {
+    if config.check_client_login().is_ok() {
+        return Ok(Sources::load(&config.authentication)?);
+    }
+    let mut sources = Sources::load(&Authentication {
+        is_forced: true,
+        users: Vec::from_iter(config.generated_user.clone()),
+        ..config.authentication.clone()
+    })?;
+    sources.is_fallback = true;
+    Ok(sources)
 }
 
 fn closed(own: &Config) -> Config {

@@ -3,7 +3,6 @@
 use anyhow::Context;
 use replicamq_config::{Config, Definitions, SETTINGS, Setting, UnderDefinitions};
 
-use super::basis::Protection;
 use super::passwords;
 use crate::auth::definitions_of;
 
@@ -64,12 +63,13 @@ fn needs_own_files(own: &Config, first: &Definitions) -> anyhow::Result<bool> {
         && (own.authentication.is_required() || !replaced_keys(own).is_empty()))
 }
 
-/// The protection that [`read_first`] would give, or `None` without a usable file. It blocks, but hashes no password.
-pub(super) fn first_protection(own: &Config) -> Option<Protection> {
+/// A configuration that protects clients as the result of [`read_first`] would, or `None` without a usable file. It blocks,
+/// but hashes no password.
+pub(super) fn first_config(own: &Config) -> Option<Config> {
     let first = Definitions::read(own.definitions_file.as_ref()?).ok()?;
-    Some(if needs_own_files(own, &first).ok()? {
-        Protection::of(own)
+    if needs_own_files(own, &first).ok()? {
+        Some(own.clone())
     } else {
-        Protection::of(&own.with_definitions(&first).ok()?)
-    })
+        own.with_definitions(&first).ok()
+    }
 }

@@ -92,12 +92,13 @@ impl AdminHandle {
         let task = self.on_node(move |engine| {
             let node = engine.node();
             let Some(stored) = node.stored_definitions() else {
-                let (Some(id), Err(AdminError::NotMaster(master))) =
-                    (engine.master_definitions(), engine.require_master())
+                let (Some(access), Err(AdminError::NotMaster(master))) =
+                    (engine.master_access(), engine.require_master())
                 else {
                     return Ok(None);
                 };
-                return Ok((!id.is_empty() && id != basis.id()).then_some(Task::Fetch(master)));
+                let differs = access.has_definitions() && access.definitions != basis.id();
+                return Ok(differs.then_some(Task::Fetch(master)));
             };
             if node.broker().is_none() && !node.awaits_definitions() {
                 let differs = Some(stored) != basis.fits().as_ref();
@@ -242,6 +243,9 @@ impl AdminHandle {
                 "enforcing the first definitions; they are stored once every node runs and can read them"
             ),
             version => tracing::info!("enforcing version {version} of the definitions"),
+        }
+        if let Some(refusal) = &now.login_refusal {
+            tracing::error!("with these definitions, this node rejects all clients: {refusal}");
         }
         if before.document().is_none() {
             for warning in now.warnings() {

@@ -6,17 +6,30 @@ use replicamq_config::{Config, Definitions, Issuer, UserKind};
 
 const REMEDY: &str = "a user with a password must be in one of the admin_groups";
 
-/// Compares the effective configurations before and after a change to `definitions`. Returns warnings.
+/// Compares the effective configurations before and after a change from `old` to `definitions`. Returns warnings.
 pub(super) fn check(
     before: &Config,
     after: &Config,
+    old: &Definitions,
     definitions: &Definitions,
 ) -> Result<Vec<String>, String> {
     let mut warnings = Vec::from_iter(check_administrators(before, after)?);
+    // This node's own `client_login` is no substitute, because the other nodes may lack it.
+    if !definitions.decides_login()
+        && (old.requires_login() || old.waives_login() && after.exposed_clients().is_some())
+    {
+        return Err("this change leaves no user, so any client could connect: set require_login to true or false explicitly".to_owned());
+    }
+    if let Some(user) = &after.generated_user
+        && definitions.decides_login()
+        && !old.decides_login()
+    {
+        warnings.push(format!(
+            "the generated password of the user {:?} stops working",
+            user.name
+        ));
+    }
     if before.authentication.is_required() && !after.authentication.is_required() {
-        if !definitions.waives_login() {
-            return Err("this change leaves no user, so any client could connect: set require_login to true or false explicitly".to_owned());
-        }
         warnings.push("clients can connect without a login".to_owned());
     }
     if !before.permissions.is_empty() && after.permissions.is_empty() {
@@ -68,7 +81,7 @@ pub(super) fn check(
 fn check_administrators(before: &Config, after: &Config) -> Result<Option<String>, String> {
     if is_open(after) && !is_open(before) {
         return Err(format!(
-            "this change leaves no administrator, so admin commands would need no login: {REMEDY}"
+            "this change leaves no administrator, so admin commands from loopback would need no login: {REMEDY}"
         ));
     }
     if has_local_administrator(after) {
@@ -104,7 +117,7 @@ fn check_administrators(before: &Config, after: &Config) -> Result<Option<String
     ))
 }
 
-/// Whether gRPC calls need no credentials.
+/// Whether gRPC calls from loopback need no credentials.
 fn is_open(config: &Config) -> bool {
     config.security_token.is_none() && !config.admin_access.requires_login
 }

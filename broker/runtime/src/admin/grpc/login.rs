@@ -31,7 +31,8 @@ pub(super) async fn authenticate(
 ) -> Response {
     let (mut parts, body) = request.into_parts();
     let peer: PeerInfo = parts.extensions.remove().expect("the server adds it");
-    if is_public_without_login(&admin, &parts) {
+    let source = Source::of(&parts, peer.address);
+    if is_public_without_login(&admin, &parts, source) {
         let principal = Arc::new(Principal::user("anonymous", [""; 0]));
         let caller = Caller::new(principal, None, Some(peer.address));
         parts.extensions.insert(admin.acting_for(caller));
@@ -39,7 +40,7 @@ pub(super) async fn authenticate(
         let request = Request::from_parts(parts, Body::from(&[0; 5][..]));
         return next.run(request).await;
     }
-    match caller(&admin, &parts, &peer).await {
+    match caller(&admin, &parts, source).await {
         Ok(caller) => {
             peer.admit();
             parts.extensions.insert(admin.acting_for(caller));
@@ -50,21 +51,23 @@ pub(super) async fn authenticate(
 }
 
 /// Whether the call lacks the credentials that the port requires, and is one that needs no role.
-fn is_public_without_login(admin: &AdminHandle, parts: &Parts) -> bool {
+fn is_public_without_login(admin: &AdminHandle, parts: &Parts, source: Source) -> bool {
+    let guard = &admin.shared.guard;
     let has = |name| parts.headers.contains_key(name);
     let name = parts.uri.path().strip_prefix("/replicamq.admin.v1.Admin/");
-    !(admin.shared.guard.is_open() || has(TOKEN) || has("authorization"))
+    let has_credentials = has(TOKEN) && guard.token().is_some() || has("authorization");
+    !(has_credentials || source.is_local && guard.is_open())
         && name.is_some_and(|name| calls::is_public(admin, name))
 }
 
-async fn caller(admin: &AdminHandle, parts: &Parts, peer: &PeerInfo) -> Result<Caller, Status> {
+async fn caller(admin: &AdminHandle, parts: &Parts, source: Source) -> Result<Caller, Status> {
     let guard = &admin.shared.guard;
-    let source = Source::of(parts, peer.address);
     let token = parts.headers.get(TOKEN).filter(|_| guard.token().is_some());
     let has_token = token.is_some_and(|token| guard.is_token(token.as_bytes()));
+    let may_omit_token = guard.token().is_none() || admin.config().accepts_peers_without_token;
     let forwarded = forwarded(parts);
     if let Some(forwarded) = &forwarded
-        && (has_token || guard.token().is_none())
+        && (has_token || token.is_none() && may_omit_token)
         && is_member(admin, forwarded).await
     {
         let principal = Arc::new(Principal::user(&forwarded.user, [""; 0]));
@@ -100,13 +103,12 @@ async fn caller(admin: &AdminHandle, parts: &Parts, peer: &PeerInfo) -> Result<C
             "wrong or missing token: a status request needs the security_token of the queried node",
         ));
     }
-    if !guard.is_open() {
+    if !(source.is_local && guard.is_open()) {
         return Err(Status::unauthenticated(guard.refuse_anonymous(source)));
     }
-    let has_default_login = source.is_local && !guard.authenticator.has_accounts();
     let caller = Caller {
-        anonymous: (!has_default_login).then_some(source),
-        ..Caller::system("anonymous", Some(peer.address))
+        anonymous: guard.authenticator.has_accounts().then_some(source),
+        ..Caller::system("anonymous", Some(source.address))
     };
     Ok(narrowed(admin, caller, forwarded, source).await)
 }

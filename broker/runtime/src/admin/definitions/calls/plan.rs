@@ -43,7 +43,7 @@ impl Proposal {
         let before = own.with_definitions(old).map_err(invalid)?;
         let after = own.with_definitions(&definitions).map_err(invalid)?;
         let mut warnings =
-            lockout::check(&before, &after, &definitions).map_err(AdminError::Refused)?;
+            lockout::check(&before, &after, old, &definitions).map_err(AdminError::Refused)?;
         let is_merge = matches!(self, Self::Apply(request) if !request.prune);
         if is_merge && after.permissions.is_empty() && !before.permissions.is_empty() {
             return Err(AdminError::Refused(

@@ -99,6 +99,7 @@ impl Process {
             incarnation: self.incarnation.clone(),
             token,
             secondary_token: revealed(self.config.secondary_token.as_ref()),
+            is_token_optional: self.config.accepts_peers_without_token,
             tls,
             bind,
             message_bytes_max: MESSAGE_BYTES_MAX,
