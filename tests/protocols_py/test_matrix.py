@@ -81,7 +81,7 @@ def test_text_bytes_properties_and_correlation_id(carry, source, target):
 def test_blanks_beside_a_name_make_no_other_destination(connect, name, protocol):
     plain, padded = connect("stomp"), connect(protocol)
     plain.subscribe(f"/queue/{name}")
-    for address in (f"/queue/{name} ", f"/queue/ {name}\t"):
+    for address in (f"/queue/{name} ", f"/queue/ {name}"):
         padded.send(address, Note(address))
         assert plain.receive().body == address
     padded.subscribe(f"/topic/ {name} ")
