@@ -73,6 +73,7 @@ async fn send(cx: &Context, form: &Params) -> Result<(String, Link), HttpError> 
         body: Some(body(form)?),
         properties: rows(form, "property"),
         persistent: Some(form.get("delivery") != "non-persistent"),
+        implicitly_persistent: false,
         priority: form.get("priority").parse().ok(),
         time_to_live_ms: milliseconds(form.get("ttl"), "time to live")?,
         delay_ms: milliseconds(form.get("delay"), "delay")?,

@@ -194,7 +194,7 @@ impl Form {
                 "JMSCorrelationID" => message.with_correlation_id(value),
                 "JMSReplyTo" => message.with_reply_to(address(value, false)),
                 "JMSType" => message.with_jms_type(value),
-                "JMSDeliveryMode" => message.with_persistence(is_persistent(value)),
+                "JMSDeliveryMode" => message.with_persistence(persistence(value).unwrap_or(true)),
                 "JMSPriority" | "JMSTimeToLive" | "JMSExpiration" | "destination" | "type"
                 | "body" | "" => message,
                 name if is_control(name) => message,
@@ -288,9 +288,17 @@ fn add(
     Ok(())
 }
 
-/// Accepts the name and the number of the JMS delivery mode.
-pub(super) fn is_persistent(mode: &str) -> bool {
-    mode.trim().eq_ignore_ascii_case("persistent") || mode.trim() == "2"
+/// Whether the name or number of a JMS delivery mode asks for persistence. `None` if it is unknown.
+pub(super) fn persistence(mode: &str) -> Option<bool> {
+    match &*mode
+        .trim()
+        .to_ascii_lowercase()
+        .replace(['_', '-', ' '], "")
+    {
+        "persistent" | "2" | "true" => Some(true),
+        "nonpersistent" | "1" | "false" => Some(false),
+        _ => None,
+    }
 }
 
 /// An unknown scheme is left for the broker to refuse.

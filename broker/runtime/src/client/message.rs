@@ -76,6 +76,13 @@ impl Message {
     /// Sets whether the message must be stored before its send is confirmed.
     pub fn with_persistence(mut self, is_persistent: bool) -> Self {
         self.parts.persistent = is_persistent;
+        self.parts.implicitly_persistent = false;
+        self
+    }
+
+    /// Marks a message whose sender chose no delivery mode.
+    pub(crate) fn with_implicit_persistence(mut self, is_implicit: bool) -> Self {
+        self.parts.implicitly_persistent = is_implicit;
         self
     }
 
@@ -196,9 +203,9 @@ impl Message {
         self.parts.group_id.as_deref()
     }
 
-    /// Whether the message is persistent.
+    /// Whether the message was sent as persistent. A message whose sender chose no delivery mode is stored too.
     pub fn is_persistent(&self) -> bool {
-        self.parts.persistent
+        self.parts.persistent && !self.parts.implicitly_persistent
     }
 
     /// The priority, from 0 to 9.

@@ -92,6 +92,7 @@ impl Outgoing {
             body: Some(self.body()?),
             properties: self.properties,
             persistent: Some(!self.non_persistent),
+            implicitly_persistent: false,
             priority: self.priority,
             time_to_live_ms: self.time_to_live.map_or(0, Interval::as_ms),
             delay_ms: self.delay.map_or(0, Interval::as_ms),

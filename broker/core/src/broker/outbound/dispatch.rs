@@ -8,6 +8,7 @@ use crate::broker::commit::BATCH_BYTES_ENOUGH;
 use crate::broker::outbound::gather::Gathering;
 use crate::broker::outbound::redeliver::{keep_producer_id, mark_retry};
 use crate::broker::{Broker, LoadFor};
+use crate::message::view::MessageView;
 use crate::policy::advisories::Optional;
 use crate::state::connection::{Connection, Room, Source, Subscription};
 use crate::state::discard::{DiscardReason, Removal};
@@ -473,7 +474,8 @@ impl Broker {
             };
             let is_expired = next.is_expired(self.now_ms);
             let buried_from = if is_expired && let Some(Source::Topic(topic)) = next.source {
-                Some(topic).filter(|it| self.keeps_missed(*it, next.message.persistent))
+                let is_persistent = MessageView::new(&next.message).is_declared_persistent();
+                Some(topic).filter(|it| self.keeps_missed(*it, is_persistent))
             } else {
                 None
             };

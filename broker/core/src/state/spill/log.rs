@@ -13,6 +13,7 @@ use replicamq_proto::store::v1::Message;
 
 use crate::keyspace::message::parse_value;
 use crate::keyspace::{parse_wide_pair, staged};
+use crate::message::view::MessageView;
 use crate::state::batch::BatchEncoder;
 use crate::state::body::Bodies;
 use crate::state::entry::{cost, external_weight, stored_cost};
@@ -127,7 +128,7 @@ impl SpillLog {
             memory_bytes: narrow(cost(encoded_bytes) + external_weight(message)),
             stored_bytes: narrow(stored_cost(message, encoded_bytes)),
             is_blocking,
-            is_persistent: message.persistent,
+            is_persistent: MessageView::new(message).is_declared_persistent(),
             holders: 1,
         };
         let position = self.next;

@@ -209,7 +209,7 @@ fn composite(message: &wire::MessageDetail) -> Value {
     let mut fields = json!({
         "JMSMessageID": message.id,
         "JMSDestination": uri_of(&message.destination),
-        "JMSDeliveryMode": if message.persistent { "PERSISTENT" } else { "NON-PERSISTENT" },
+        "JMSDeliveryMode": if is_declared_persistent(message) { "PERSISTENT" } else { "NON-PERSISTENT" },
         "JMSPriority": message.priority,
         "JMSTimestamp": iso_time(message.timestamp_ms),
         "JMSExpiration": message.expires_ms,
@@ -249,7 +249,7 @@ fn composite(message: &wire::MessageDetail) -> Value {
 fn object(message: &wire::MessageDetail, free: &mut usize) -> Value {
     let mut fields = json!({
         "jMSMessageID": message.id,
-        "persistent": message.persistent,
+        "persistent": is_declared_persistent(message),
         "priority": message.priority,
         "timestamp": message.timestamp_ms,
         "expiration": message.expires_ms,
@@ -306,6 +306,10 @@ fn typed<'a>(properties: impl Iterator<Item = &'a wire::Property>) -> Value {
     properties.map(entry).collect()
 }
 
+fn is_declared_persistent(message: &wire::MessageDetail) -> bool {
+    message.persistent && !message.implicitly_persistent
+}
+
 /// The text of a Java map.
 fn java_text(entries: &[wire::Property]) -> String {
     let entries: Vec<_> = entries
@@ -315,8 +319,8 @@ fn java_text(entries: &[wire::Property]) -> String {
     format!("{{{}}}", entries.join(", "))
 }
 
-/// As in ActiveMQ, the message is not persistent unless its headers say so. It is sent as the user of the request,
-/// whatever the arguments `user` and `password` are.
+/// Without a delivery mode, the message is stored, but consumers see it as non-persistent, as in ActiveMQ.
+/// It is sent as the user of the request, whatever the arguments `user` and `password` are.
 pub(super) fn to_send(
     to: wire::DestinationRequest,
     arguments: &Arguments,
@@ -331,7 +335,7 @@ pub(super) fn to_send(
         kind: to.kind,
         name: to.name,
         body: Some(body),
-        persistent: Some(false),
+        implicitly_persistent: true,
         ..Default::default()
     };
     for (name, value) in &headers {
@@ -342,7 +346,8 @@ pub(super) fn to_send(
         };
         match &**name {
             "JMSDeliveryMode" => {
-                send.persistent = Some(form::is_persistent(&text) || text == "true");
+                send.persistent = form::persistence(&text);
+                send.implicitly_persistent = send.persistent.is_none();
             }
             "JMSPriority" => send.priority = Some(u32::try_from(number()?).unwrap_or(u32::MAX)),
             "JMSExpiration" if number()? > 0 => {

@@ -247,6 +247,7 @@ pub(super) fn detail(queued: &QueuedMessage, body: wire::Body) -> wire::MessageD
         id: message.id.clone(),
         destination: canonical(&message.destination),
         persistent: message.persistent,
+        implicitly_persistent: message.implicitly_persistent,
         priority: message.priority,
         timestamp_ms: message.timestamp_ms,
         expires_ms: message.expires_ms,

@@ -61,6 +61,7 @@ fn message(request: &wire::SendRequest) -> Result<Message, AdminError> {
     let body = request.body.as_ref().map(body).transpose()?;
     let mut message = Message::new(body.unwrap_or_default())
         .with_persistence(request.persistent.unwrap_or(true))
+        .with_implicit_persistence(request.implicitly_persistent)
         .with_time_to_live(Duration::from_millis(request.time_to_live_ms));
     for (name, value) in property::parse_all(&request.properties)? {
         message = message.with_property(name, value);

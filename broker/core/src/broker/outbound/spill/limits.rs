@@ -10,6 +10,7 @@ use crate::broker::Broker;
 use crate::broker::advisory::Fate;
 use crate::broker::outbound::dead_letter::Cause;
 use crate::limits::Limits;
+use crate::message::view::MessageView;
 use crate::policy::Policy;
 use crate::policy::pending_max::{PendingLimits, PendingMax};
 use crate::state::connection::flow::Place;
@@ -262,7 +263,8 @@ impl Broker {
         message: &Message,
         effects: &mut Vec<Effect>,
     ) {
-        if self.buries_drop(subscriber, topic, message.persistent) {
+        let is_persistent = MessageView::new(message).is_declared_persistent();
+        if self.buries_drop(subscriber, topic, is_persistent) {
             self.miss(topic, message, &Cause::Dropped);
         } else {
             self.count_discard(DiscardReason::SlowSubscriber, message);
