@@ -7,6 +7,7 @@ build-tests test-crate test-doc: claim-build-directory
 FOLDER_SUITES := $(foreach name,admin failover jms-py migration network protocols site stomp xml,test-$(name) test-$(name)-long)
 test-jms-py test-jms-py-long: SUITE_FOLDER = jms_py
 test-xml test-xml-long: SUITE_FOLDER = differential_py
+test-migration-long: SUITE_OPTIONS = --ignore tests/migration_py/test_upgrade_installations.py
 test-admin-long: SUITE_OPTIONS = --ignore tests/admin_py/test_tokens_kubernetes.py
 
 BROKER_SUITES := test-compiled test-first-tier test-jms test-jms-cluster test-jms-long test-jms-sql test-memory test-kubernetes test-upgrade
@@ -124,6 +125,7 @@ test-upgrade: build-dev ## upgrade a running cluster from the last release, and 
 	export REPLICAMQ_EARLIER
 	$(CARGO) test --locked --workspace --test upgrade
 	$(PYTHON) -m pytest tests/admin_py/test_open_ports.py -k two_rounds
+	$(PYTHON) -m pytest tests/migration_py/test_upgrade_installations.py --long
 
 .PHONY: test-install
 test-install: dist ## check the results of `make package`, `make install` and `cargo install --git`, and use the library by git URL

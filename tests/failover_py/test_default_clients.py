@@ -76,7 +76,9 @@ def test_no_default_client_loses_a_message(commands, stack, tmp_path, event):
     cluster = ProtocolCluster(tmp_path / "cluster")
     for node, port in zip(cluster.members.values(), free_ports(3), strict=True):
         plain = node.key("stomp")
-        text = node.configuration.read_text().replace(f'stomp = "{plain}"', f'stomp = "{plain},ws://127.0.0.1:{port}"', 1)
+        text = node.configuration.read_text().replace(
+            f'stomp = "{plain}"', f'stomp = "{plain},ws://127.0.0.1:{port}"', 1
+        )
         node.configuration.write_text(text)
     stack.enter_context(cluster)
     (tmp_path / ".netrc").write_text("default login {} password {}\n".format(*cluster.master_node().login))

@@ -43,7 +43,7 @@ class Node:
     def __init__(self, folder, slot):
         self.name, self.folder = f"broker-{slot + 1}", folder / f"broker-{slot + 1}"
         self.stomp, self.bind, self.admin = 61613 + 10 * slot, 61619 + 10 * slot, 8161 + slot
-        self.variables = {}
+        self.variables, self.login = {}, ["--security-token", TOKEN]
         self.process = None
         self.launcher = "replicamq"
         self.folder.mkdir()
@@ -73,8 +73,9 @@ class Node:
         return (self.folder / "log").read_text()
 
     def passes(self, check):
-        command = ["replicamq", "check", check]
-        return subprocess.run(command, env=self.environment(binary()), capture_output=True).returncode == 0
+        file = self.folder / "node.toml"
+        address = ["--config", file] if file.exists() else ["--node", f"127.0.0.1:{self.admin}", *self.login]
+        return replicamq("check", check, *address).returncode == 0
 
     def has_exited(self):
         """Waits until the node is ready or has exited."""
@@ -116,6 +117,7 @@ def activemq_xml(nodes, is_secured, services):
     for node in nodes:
         node.write(XML.format(**vars(node), **shared), "activemq.xml")
         node.variables |= {"REPLICAMQ_NODE": node.name, "REPLICAMQ_ADMIN": node.keys()["admin"]}
+        node.login *= is_secured
     return [NO_TOKEN]
 
 
@@ -193,7 +195,8 @@ def test_no_changed_default_causes_an_outage(services, tmp_path, install, is_sec
 
     assert_serves()
     remedies = {}
-    nodes.sort(key=lambda node: node.passes("master"))
+    [master] = [node for node in nodes if node.passes("master")]
+    nodes.sort(key=lambda node: node is master)
     for node in nodes:
         until(f"{node.name} can stop", lambda node=node: node.passes("can-stop"))
         node.stop()
