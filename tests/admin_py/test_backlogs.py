@@ -56,7 +56,8 @@ def test_a_purge_of_several_topics_spares_other_subscriptions_and_survives_a_res
     assert get(node, "message-body", **last).text == str(count - 1)
 
     purge = ("durable", "purge", "purged", "--client-id", "purged", "--selector", "third <> '0'")
-    assert node.command_json(*purge, "--dry-run") == node.command_json(*purge) == {"count": 1600, "in_flight": 0}
+    assert node.command_json(*purge, "--dry-run") == {"count": 1600, "in_flight": 0}
+    assert node.command_json(*purge).items() >= {"count": 1600, "in_flight": 0, "restorable": 1600}.items()
     assert get(node, "message-body", **last).status == 404
     assert depths(node) == {"purged": 800, "kept": count}
     node.stop()

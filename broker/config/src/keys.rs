@@ -378,7 +378,7 @@ keys! {
         site_tls_key: PathBuf, "REPLICAMQ_SITE_TLS_KEY", "FILE", Restart, Kept, NoDigest;
         /// Name that the other site's certificates must contain when this node dials [default: the host in site_peers]
         site_tls_server_name: HostName, "REPLICAMQ_SITE_TLS_SERVER_NAME", "NAME", Restart, Kept, NoDigest;
-        /// Whether a restarted primary site refuses clients until it reaches the other site or an operator runs `replicamq site resume`: true or false [default: false]
+        /// Whether a restarted primary site refuses clients until it reaches the other site or an operator runs `replicamq site resume`: true or false [default: true once it has a standby site]
         site_wait_for_peer: bool, "REPLICAMQ_SITE_WAIT_FOR_PEER", "BOOL", Restart, Kept, NoDigest;
     }
     "Shared directory and SQL database" {

@@ -111,7 +111,9 @@ impl Broker {
 
     /// The reason why an operator's removal from the feed would get no entries.
     pub(super) fn obstacle_to_recording(&self, key: Key<Feed>) -> Option<&'static str> {
-        if !self.may_have_history(key) {
+        // A replay cannot name a queue whose name is a pattern.
+        let target = self.target_of(Source::Feed(key));
+        if !self.may_have_history(key) || target.is_some_and(|it| self.address(it).is_wild()) {
             Some("the type of the destination, which has no history")
         } else if self.feeds[key].policy.retention_ms(true) == 0 {
             Some("the policy, which turns history off")

@@ -11,8 +11,8 @@ use replicamq_proto::store::v1::{Batch, Op, Put, op::Kind};
 use replicamq_quorum::{Entry, EpochHistory, Position, Sequence};
 
 use crate::{
-    Config, Effect, Event, Limits, Local, Message, Now, Outcome, Refusal, Request, Role, Site,
-    Start,
+    Config, Effect, Event, Limits, Local, Message, Now, Origin, Outcome, Refusal, Request, Role,
+    Site, Start,
 };
 
 /// What survives a restart. Only committed entries do.
@@ -62,6 +62,7 @@ enum Task {
 pub(crate) struct Host {
     pub(crate) config: Option<Config>,
     pub(crate) wait_for_peer: Option<bool>,
+    pub(crate) origin: Origin,
     pub(crate) local: Local,
     pub(crate) disk: Disk,
     pub(crate) site: Option<Site>,
@@ -120,7 +121,7 @@ impl Pair {
                     addresses: vec![format!("tcp://{name}")],
                     ..Local::default()
                 },
-                wait_for_peer: Some(false),
+                origin: Origin::RunningSite,
                 ..Host::default()
             });
         Self {
@@ -176,7 +177,7 @@ impl Pair {
             history,
             seed,
             wait_for_peer: host.wait_for_peer,
-            origin: crate::Origin::RunningSite,
+            origin: host.origin,
         };
         let mut effects = Vec::new();
         host.site = Some(Site::new(start, now, &mut effects));

@@ -4,7 +4,7 @@ use replicamq_core::site::{FORCED_EPOCH_GAP, SALVAGED_PREFIX, STAMP_KEY};
 
 use super::{EAST, Pair, SWITCHOVER, WEST};
 use crate::fuzz::pair::Disk;
-use crate::{Outcome, Phase, Request, Role, inspect};
+use crate::{Origin, Outcome, Phase, Request, Role, inspect};
 
 const DISCARD: Request = Request::Rejoin { discard: true };
 const REJOIN: Request = Request::Rejoin { discard: false };
@@ -85,7 +85,7 @@ fn after_data_loss(is_empty: bool) -> Pair {
     pair.produce(EAST);
     pair.run(1_000);
     pair.hosts[EAST].disk = if is_empty { Disk::default() } else { older };
-    pair.hosts[EAST].wait_for_peer = None;
+    pair.hosts[EAST].origin = Origin::FullStop;
     pair.restart(EAST);
     pair.connect();
     pair
@@ -128,6 +128,7 @@ fn a_waiting_primary_serves_only_if_it_was_not_replaced() {
         (true, Some(true)),
     ] {
         let mut pair = Pair::attached();
+        pair.hosts[EAST].origin = Origin::FullStop;
         pair.hosts[EAST].wait_for_peer = setting;
         pair.restart(EAST);
         if is_replaced {
@@ -146,7 +147,7 @@ fn a_waiting_primary_serves_only_if_it_was_not_replaced() {
 #[test]
 fn by_default_a_primary_without_a_standby_site_does_not_wait() {
     let mut pair = Pair::attached();
-    pair.hosts[EAST].wait_for_peer = None;
+    pair.hosts[EAST].origin = Origin::FullStop;
     pair.restart(EAST);
     pair.expect_done(EAST, Request::Resume);
     assert!(pair.hosts[EAST].is_open);

@@ -58,7 +58,7 @@ Examples:
         common: Common,
     },
 
-    /// Delete a scheduled message with its repetitions, or all of them
+    /// Delete a scheduled message with its repetitions, or all of them; this cannot be undone
     #[command(after_help = "\
 Examples:
   replicamq scheduled delete ID:replicamq-job-7
