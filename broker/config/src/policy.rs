@@ -150,11 +150,12 @@ settings! {
     consumer_priority: bool => consumer_priority, "true", "useConsumerPriority";
     /// Treat every consumer as exclusive
     exclusive_consumers: bool => exclusive_consumers, "false", "allConsumersExclusiveByDefault";
-    /// `"drop"` discards the oldest messages of a topic subscriber that stops reading or exceeds `spill_bytes_max`;
+    /// `"drop"` discards the oldest messages of a topic subscriber that exceeds `spill_bytes_max` or the store's space;
     /// `"block"` keeps them and blocks producers
     slow_subscriber: Overflow => slow_subscriber, r#""drop""#, "";
-    /// A topic subscriber that takes no message for this long has stopped reading; 0 means never
-    slow_subscriber_timeout: Interval => slow_subscriber_timeout_ms, r#""30s""#, "";
+    /// A topic subscriber that takes no message for this long has stopped reading; 0 means never. Unless it is set,
+    /// advisories and MQTT messages without acknowledgements have 30 s
+    slow_subscriber_timeout: Interval => slow_subscriber_timeout_ms, r#""0ms""#, "";
     /// The backlog at which a topic subscriber loses messages, where 0 means the size of the largest transaction; with
     /// `slow_subscriber = "block"`, the topic's backlog at which producers block, where 0 means `topic_bytes_max`
     spill_bytes_max: Bytes => spill_bytes_max, "0", "";
@@ -248,8 +249,9 @@ settings! {
     trust_delivery_order: bool => trust_delivery_order, "false", "";
     /// Dead-letter messages that a non-durable subscriber misses because of a pending limit, or because they expire while waiting
     dead_letter_dropped: bool => dead_letter_dropped, "false", "";
-    /// Dead-letter a message that has crashed its consumer this many times, and at least 4; 0 means never
-    consumer_crashes_max: u32 => consumer_crashes_max, "0", "";
+    /// Dead-letter a message that has crashed its consumer this many times, and at least 4; 0 means never, which is
+    /// the default with `compatibility = "activemq"`
+    consumer_crashes_max: u32 => consumer_crashes_max, "20", "";
     /// Replace the producer's timestamp with the broker's time, and move the expiration by the same amount
     broker_timestamp: bool => broker_timestamp, "false", "timeStampingBrokerPlugin";
     /// Leave a message unchanged if `broker_timestamp` would not make it expire later

@@ -106,6 +106,8 @@ pub enum Difference {
     AmqpSoleConnection,
     /// The anonymous relay refuses a pre-settled AMQP message in a transaction
     AmqpRelayRefusal,
+    /// A message keeps crashing its consumer
+    ConsumerCrashes,
     /// Durable subscription with noLocal; a later connection with that client ID publishes
     DurableNoLocal,
     /// A new retroactive durable subscription

@@ -10,6 +10,7 @@ pub(crate) mod pending_max;
 pub(crate) mod permission;
 pub mod quota;
 pub(crate) mod slow_consumer;
+mod stopped_consumer;
 pub(crate) mod virtual_topic;
 
 use std::collections::BTreeSet;
@@ -24,6 +25,7 @@ use crate::policy::letters::DeadLetterQueue;
 use crate::policy::pending_max::{PendingLimits, PendingMax, SlowSubscriber};
 use crate::policy::permission::Permissions;
 use crate::policy::slow_consumer::SlowConsumer;
+use crate::policy::stopped_consumer::LOSSY_TIMEOUT_MS;
 
 /// As in ActiveMQ.
 const GATHERING_MS: u64 = 1_000;
@@ -85,6 +87,12 @@ settings! {
         /// Whether a message that a JMS client rejects as a duplicate is dead-lettered instead of redelivered.
         /// Unless a rule sets it, that happens at the third rejection by a client whose check cannot be passed.
         dead_letter_duplicates: bool = false;
+        /// Of a topic: a subscriber that takes nothing for so long has stopped reading; 0: never. Unless a rule sets
+        /// it, advisories and MQTT's `QoS` 0 have a timeout of 30 s.
+        slow_subscriber_timeout_ms: u64 = 0;
+        /// A message is rejected when so many connections were lost with it, the last with it alone; 0 means never.
+        /// Unless a rule sets it, the message is never discarded, and the next one only follows an acknowledgement.
+        consumer_crashes_max: u32 = 20;
         /// How long the finished messages of queues and durable subscriptions are kept; 0: not at all. Unless a rule
         /// sets it, those that an operator removes are kept for a day.
         history_ms: u64 = 0;
@@ -168,8 +176,6 @@ settings! {
     pending_eviction: EvictionStrategy = EvictionStrategy::Oldest;
     /// Of a topic: whether a subscriber that stays behind loses messages or blocks producers. Advisory topics never block.
     slow_subscriber: SlowSubscriber = SlowSubscriber::Drop;
-    /// Of a topic: a subscriber that takes nothing for so long has stopped reading; 0: never.
-    slow_subscriber_timeout_ms: u64 = 30_000;
     /// Of a topic: the spilled bytes at which a subscriber loses messages, where 0 is the size of the largest
     /// transaction, or at which producers block, where 0 leaves it to the store's limits.
     spill_bytes_max: u64 = 0;
@@ -247,8 +253,6 @@ settings! {
     trust_delivery_order: bool = false;
     /// Whether the messages that a non-durable subscriber misses through a pending limit or expiry are dead-lettered.
     dead_letter_dropped: bool = false;
-    /// A message is rejected when so many connections were lost with it, the last with it alone; 0 means never.
-    consumer_crashes_max: u32 = 0;
     /// Whether the broker's clock replaces the timestamp of a message, and moves its expiration with it.
     broker_timestamp: bool = false;
     /// Whether that is skipped where it would not make the expiration later.
@@ -316,13 +320,6 @@ impl Policy {
     /// Whether a topic drops messages only for a subscriber that asks for it.
     pub(crate) fn is_lossless(&self) -> bool {
         self.blocks() && self.pending_max().explicit == PendingMax::NONE
-    }
-
-    pub(crate) fn stall_timeout_ms(&self) -> u64 {
-        match self.slow_subscriber_timeout_ms {
-            0 => u64::MAX,
-            timeout_ms => timeout_ms,
-        }
     }
 
     /// The policy of an MQTT queue. Only the limits apply: other settings could reorder or duplicate its messages.
@@ -534,6 +531,7 @@ impl Policies {
                 settings.virtual_topic = virtual_topic::is_virtual(address.name).then_some(true);
                 let is_advisory = address.name.starts_with(ADVISORIES);
                 settings.pending_messages_max = is_advisory.then_some(u32::MAX);
+                settings.slow_subscriber_timeout_ms = is_advisory.then_some(LOSSY_TIMEOUT_MS);
             }
         }
         if self.permissions.has_users_without_admin(address) {

@@ -46,7 +46,7 @@ pub fn settings(config: &Config, address: Address<'_>, enforced: &Policy) -> Vec
         applies.then_some((table, number, pattern))
     });
     let matching: Vec<_> = matching.collect();
-    let (defaults, derived) = (defaults(), derived(enforced));
+    let (defaults, derived) = (defaults(), derived(config, enforced));
     let setting = |key: &'static str| {
         let (mut value, mut source) = (&defaults[key], Source::Default);
         if let Some(&(table, number, pattern)) =
@@ -86,8 +86,8 @@ fn defaults() -> Value {
     json!(table.expect("the defaults are valid"))
 }
 
-/// The settings that the core may derive from a destination's name or from the permission rules.
-fn derived(policy: &Policy) -> [(&'static str, Value, &'static str); 6] {
+/// The settings that the core may derive from a destination's name, the permission rules or `compatibility`.
+fn derived(config: &Config, policy: &Policy) -> [(&'static str, Value, &'static str); 8] {
     let overflow = if policy.slow_subscriber == SlowSubscriber::Block {
         Overflow::Block
     } else {
@@ -115,6 +115,16 @@ fn derived(policy: &Policy) -> [(&'static str, Value, &'static str); 6] {
             ADVISORY,
         ),
         ("slow_subscriber", json!(overflow), ADVISORY),
+        (
+            "slow_subscriber_timeout",
+            json!(Interval::from_ms(policy.slow_subscriber_timeout_ms())),
+            ADVISORY,
+        ),
+        (
+            "consumer_crashes_max",
+            json!(policy.crash_limit(config.compatibility)),
+            "built in for compatibility with ActiveMQ",
+        ),
         (
             "spill_bytes_max",
             json!(Bytes(policy.spill_bytes_max)),

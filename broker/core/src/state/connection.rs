@@ -30,7 +30,7 @@ use crate::util::slab::{Key, Slab};
 pub(crate) mod behavior;
 mod broken;
 pub(crate) mod bundle;
-mod crashes;
+pub(crate) mod crashes;
 pub(crate) mod ends;
 pub(crate) mod flow;
 pub(crate) mod origin;

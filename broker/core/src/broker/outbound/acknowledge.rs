@@ -422,6 +422,7 @@ impl Broker {
         match (acknowledged.source, acknowledged.disposition) {
             (Source::Feed(feed), Disposition::Accepted) => {
                 self.tell_message(Fate::Consumed, acknowledged.source, &entry.message);
+                self.feeds[feed].failed.awaits_acknowledgement = false;
                 self.feeds[feed].in_flight -= 1;
                 self.feeds[feed].dequeued += 1;
                 self.traffic.dequeued += 1;

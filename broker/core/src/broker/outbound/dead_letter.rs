@@ -44,6 +44,8 @@ pub(in crate::broker) enum Cause {
     },
     /// With what its consumer says of it.
     Poisoned(Option<Arc<str>>),
+    /// Its consumer crashed this many times.
+    Crashed(u32),
     Expired,
     /// It exceeded the pending limit of a topic subscriber.
     Dropped,
@@ -58,6 +60,7 @@ impl fmt::Display for Cause {
             ),
             Self::Poisoned(None) => f.write_str("rejected by the consumer"),
             Self::Poisoned(Some(cause)) => f.write_str(cause),
+            Self::Crashed(times) => write!(f, "its consumer crashed {times} times"),
             Self::Expired => f.write_str("expired"),
             Self::Dropped => f.write_str("exceeded the pending limit of a topic subscriber"),
         }
@@ -135,7 +138,9 @@ impl Broker {
             && match cause {
                 Cause::Expired => policy.dead_letter_expired,
                 Cause::Dropped => policy.dead_letter_dropped,
-                Cause::Failed { .. } | Cause::Poisoned(_) => policy.dead_letter_rejected,
+                Cause::Failed { .. } | Cause::Poisoned(_) | Cause::Crashed(_) => {
+                    policy.dead_letter_rejected
+                }
             };
         let letters = policy
             .dead_letter_queue
@@ -143,7 +148,9 @@ impl Broker {
         let reason = match cause {
             Cause::Expired => DiscardReason::Expired,
             Cause::Dropped => DiscardReason::SlowSubscriber,
-            Cause::Failed { .. } | Cause::Poisoned(_) => DiscardReason::Rejected,
+            Cause::Failed { .. } | Cause::Poisoned(_) | Cause::Crashed(_) => {
+                DiscardReason::Rejected
+            }
         };
         if self.records_history() {
             self.history.failure = cause.to_string();
@@ -307,6 +314,10 @@ impl Broker {
 /// Whether a message can become a dead letter without `dead_letter_non_persistent`.
 fn is_lasting(source: Source, message: &Message, cause: &Cause) -> bool {
     let is_copy = matches!(source, Source::Topic(_));
+    if matches!(cause, Cause::Crashed(_)) && !is_temporary(&message.destination) {
+        // The default crash limit never discards, so a non-persistent message would block its queue.
+        return true;
+    }
     if MessageView::new(message).is_declared_persistent() {
         return !(is_copy && is_temporary(&message.destination));
     }

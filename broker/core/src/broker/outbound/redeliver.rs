@@ -20,6 +20,7 @@ use crate::broker::outbound::expiry::is_due;
 use crate::broker::{Broker, LoadFor};
 use crate::keyspace::{NUMBER_MAX, failure};
 use crate::policy::Policy;
+use crate::state::connection::crashes::Culprit;
 use crate::state::connection::ranges::{DOUBT_MS, Order};
 use crate::state::connection::{Connection, Source, Subscription};
 use crate::state::discard::RemovalReason;
@@ -133,12 +134,25 @@ impl Broker {
                 .failed
                 .count_rejection(entry.sequence, self.limits.failed_max)
                 < REJECTIONS_MAX
-            || self.is_batch_full()
         {
             return None;
         }
         let cause = Cause::Poisoned(Some(REJECTED_AS_DUPLICATE.into()));
-        let (removal, safe) = self.bury(Source::Feed(key), entry.sequence, &entry.message, &cause);
+        self.try_dead_letter(key, subscription, entry, &cause)
+    }
+
+    /// Moves a delivery to the dead letters. Returns `None` and changes nothing if it would be discarded instead.
+    fn try_dead_letter(
+        &mut self,
+        key: Key<Feed>,
+        subscription: Key<Subscription>,
+        entry: &Entry,
+        cause: &Cause,
+    ) -> Option<Safe> {
+        if self.is_batch_full() {
+            return None;
+        }
+        let (removal, safe) = self.bury(Source::Feed(key), entry.sequence, &entry.message, cause);
         if removal.reason != RemovalReason::DeadLettered {
             return None;
         }
@@ -505,25 +519,47 @@ impl Broker {
         connection: Key<Connection>,
         effects: &mut Vec<Effect>,
     ) -> Safe {
-        for culprit in self.clients.note_crash(connection) {
-            let only = culprit.delivery..=culprit.delivery;
-            if (1..=culprit.crashes).contains(&self.feeds[culprit.feed].policy.consumer_crashes_max)
-                && let Some(taken) =
-                    self.clients
-                        .take_back(culprit.consumer, &only, &mut self.memory)
-            {
-                let mut rejected =
-                    self.acknowledged(culprit.consumer, taken, Disposition::Poisoned);
-                rejected.cause =
-                    Some(format!("its consumer crashed {} times", culprit.crashes).into());
-                self.settle(rejected);
-            }
+        for culprit in self.clients.note_crash(connection, &self.transactions) {
+            self.reject_culprit(&culprit);
         }
         self.disconnect(connection, effects)
     }
 
+    fn reject_culprit(&mut self, culprit: &Culprit) {
+        let (key, consumer) = (culprit.feed, culprit.consumer);
+        let Some(feed) = self.feeds.get(key) else {
+            return;
+        };
+        let is_default = feed.policy.consumer_crashes_max.is_none();
+        let limit = feed.policy.crash_limit(self.limits.compatibility);
+        if !(1..=culprit.crashes).contains(&limit)
+            || (is_default && feed.failed.awaits_acknowledgement)
+        {
+            return;
+        }
+        let Some(entry) =
+            (self.clients).take_culprit(culprit, &mut self.transactions, &mut self.memory)
+        else {
+            return;
+        };
+        let cause = Cause::Crashed(culprit.crashes);
+        if !is_default {
+            let taken = (culprit.delivery, entry);
+            let mut rejected = self.acknowledged(consumer, taken, Disposition::Poisoned);
+            rejected.cause = Some(cause.to_string().into());
+            self.settle(rejected);
+        } else if self
+            .try_dead_letter(key, consumer, &entry, &cause)
+            .is_some()
+        {
+            self.feeds[key].failed.awaits_acknowledgement = true;
+        } else {
+            self.give_back(Source::Feed(key), consumer, entry);
+        }
+    }
+
     pub(super) fn end_isolations(&mut self, effects: &mut Vec<Effect>) {
-        let (feeds, consumers) = self.clients.end_isolations(self.now_ms);
+        let (feeds, consumers) = self.clients.end_isolations(&self.transactions, self.now_ms);
         for key in consumers {
             self.refill(key, effects);
         }

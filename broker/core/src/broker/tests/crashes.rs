@@ -1,7 +1,10 @@
 //! Messages that crash their consumers.
 
 use super::harness::*;
-use crate::{Command, Settings};
+use crate::{
+    Acknowledge, Command, Compatibility, DeadLetterQueue, Disposition, Limits, Settings,
+    TransactionId,
+};
 
 /// B consumes from two queues, and has ended three times in this way.
 fn after_three(ending: &Command) -> Harness {
@@ -57,4 +60,92 @@ fn a_consumer_that_waits_for_a_batch_gets_it_and_no_message_is_blamed() {
     }
     restart(&mut harness, Command::Lost);
     assert_eq!((harness.depth("q"), harness.depth("r")), (2, 2));
+}
+
+const LETTERS: &str = "ActiveMQ.DLQ";
+
+fn with_jobs(limits: Limits, jobs: &[&str]) -> Harness {
+    let mut harness = Harness::connected(limits);
+    for job in jobs {
+        harness.send(A, "q", job);
+    }
+    restart(&mut harness, Command::Disconnect);
+    harness
+}
+
+/// The worker crashes this often on the first job that it gets.
+fn crash(harness: &mut Harness, times: usize) {
+    for _ in 0..times {
+        harness.delivered();
+        restart(harness, Command::Lost);
+    }
+}
+
+#[test]
+fn by_default_a_second_dead_letter_needs_an_acknowledgement() {
+    let mut harness = with_jobs(Limits::default(), &["a", "b", "c", "d"]);
+    crash(&mut harness, 19);
+    assert_eq!(harness.depth("q"), 4);
+    crash(&mut harness, 1);
+    assert_eq!(harness.depth(LETTERS), 1);
+    crash(&mut harness, 100);
+    assert_eq!(harness.depth(LETTERS), 1);
+    let next = harness.delivered().remove(0);
+    harness.accept(&next);
+    harness.tick(harness.now_ms + 1);
+    crash(&mut harness, 20);
+    assert_eq!(
+        (harness.bodies(), harness.depth(LETTERS)),
+        (vec!["d".to_owned()], 2)
+    );
+}
+
+#[test]
+fn by_default_a_crashing_message_is_never_discarded() {
+    let without_letters = limited(&Settings {
+        dead_letter_queue: Some(DeadLetterQueue::NONE),
+        ..Settings::default()
+    });
+    let compatible = Limits {
+        compatibility: Compatibility::ActiveMq,
+        ..Limits::default()
+    };
+    for limits in [without_letters, compatible] {
+        let mut harness = with_jobs(limits, &["a"]);
+        crash(&mut harness, 30);
+        assert_eq!(harness.bodies(), ["a"]);
+    }
+    let mut harness = with_jobs(Limits::default(), &[]);
+    harness.send_with(A, volatile("q", "a"), |_| {});
+    crash(&mut harness, 20);
+    assert_eq!(harness.depth(LETTERS), 1);
+}
+
+#[test]
+fn a_message_that_is_acknowledged_in_an_open_transaction_is_the_suspect() {
+    let mut harness = with_jobs(Limits::default(), &["fatal", "good"]);
+    for _ in 0..20 {
+        let first = harness.delivered().remove(0);
+        assert_eq!(body(&first), "fatal");
+        harness.begin(B, 1);
+        let acknowledge = Acknowledge {
+            transaction: Some(TransactionId(1)),
+            ..Acknowledge::plain(first.subscription, first.delivery, Disposition::Accepted)
+        };
+        harness.step(B, Command::Acknowledge(acknowledge));
+        harness.tick(harness.now_ms + 1);
+        crash(&mut harness, 1);
+    }
+    assert_eq!(harness.bodies(), ["good"]);
+    assert_eq!(harness.depth(LETTERS), 1);
+}
+
+#[test]
+fn a_sole_message_is_blamed_however_long_its_work_takes() {
+    let mut harness = with_jobs(Limits::default(), &["slow"]);
+    for _ in 0..20 {
+        harness.tick(harness.now_ms + 550_000);
+        crash(&mut harness, 1);
+    }
+    assert_eq!(harness.depth(LETTERS), 1);
 }

@@ -32,24 +32,34 @@ pub(super) fn blocking(spill_bytes_max: u64) -> Settings {
     }
 }
 
-/// Settings for the topics that match, with so little memory that a few spilled messages reach the store.
-pub(super) fn tight(pattern: &str, settings: Settings) -> Limits {
-    let rule = Rule {
+fn rule(pattern: &str, settings: Settings) -> Rule {
+    Rule {
         kind: DestinationKind::Topic,
         pattern: Pattern::parse(pattern).unwrap(),
         settings,
-    };
+    }
+}
+
+/// Settings for the topics that match, with so little memory that a few spilled messages reach the store.
+pub(super) fn tight(pattern: &str, settings: Settings) -> Limits {
     Limits {
         volatile_queue_bytes_max: 2_000,
         window_bytes_max: 20_000,
         staging_bytes: 10_000,
-        policies: Policies::new(vec![rule]),
+        policies: Policies::new(vec![rule(pattern, settings)]),
         ..Limits::default()
     }
 }
 
 fn dropping() -> Limits {
     tight(">", Settings::default())
+}
+
+fn impatient() -> Settings {
+    Settings {
+        slow_subscriber_timeout_ms: Some(30_000),
+        ..Settings::default()
+    }
 }
 
 /// A subscribes with a prefetch of 1.
@@ -170,7 +180,13 @@ fn every_kind_of_subscriber_gets_a_whole_burst_and_a_whole_transaction() {
 fn a_temporary_topic_follows_the_rule_for_all_topics() {
     let to = "/temp-topic/t";
     for (settings, from) in [(Settings::default(), MANY - 1_000), (blocking(0), 1)] {
-        let mut harness = subscribed(tight(">", settings), to, plain);
+        let mut limits = tight(">", Settings::default());
+        let temporary = Settings {
+            temporary: Some(true),
+            ..impatient()
+        };
+        limits.policies = Policies::new(vec![rule(">", settings), rule(">", temporary)]);
+        let mut harness = subscribed(limits, to, plain);
         for number in 0..MANY {
             harness.send(A, to, &number.to_string());
         }
@@ -201,9 +217,39 @@ fn a_message_is_stored_once_for_all_subscribers() {
 }
 
 #[test]
-fn by_default_only_a_subscriber_that_stops_reading_loses_messages() {
+fn by_default_a_paused_subscriber_loses_nothing() {
     for change in [plain, shared] {
         let mut harness = subscribed(dropping(), T, change);
+        harness.burst(T, 0..MANY);
+        harness.idle(600);
+        assert_eq!(harness.read_all(A), first_and(1..MANY));
+    }
+}
+
+#[test]
+fn advisories_have_a_timeout_that_drops_no_other_message() {
+    let advisory = "/topic/ActiveMQ.Advisory.Queue";
+    for (to, is_dropped) in [
+        (advisory.to_owned(), true),
+        (format!("{T},{advisory}"), false),
+    ] {
+        let mut harness = subscribed(dropping(), &to, plain);
+        harness.burst(T, 0..2);
+        let name = "q".repeat(900);
+        for number in 0..5_000 {
+            harness.burst(&format!("/queue/{name}{number}"), 0..1);
+        }
+        harness.idle(25);
+        assert_eq!(harness.lost(DiscardReason::SlowSubscriber), 0);
+        harness.idle(10);
+        assert_eq!(harness.lost(DiscardReason::SlowSubscriber) > 0, is_dropped);
+    }
+}
+
+#[test]
+fn with_a_timeout_only_a_subscriber_that_stops_reading_loses_messages() {
+    for change in [plain, shared] {
+        let mut harness = subscribed(tight(">", impatient()), T, change);
         harness.burst(T, 0..3 * MANY);
         for number in 0..3 {
             harness.idle(25);
@@ -223,7 +269,7 @@ fn by_default_only_a_subscriber_that_stops_reading_loses_messages() {
 
 #[test]
 fn a_large_prefetch_and_a_clock_jump_are_not_a_stall() {
-    let mut harness = subscribed(dropping(), T, |it| it.credit = 4_000);
+    let mut harness = subscribed(tight(">", impatient()), T, |it| it.credit = 4_000);
     harness.burst(T, 0..6_000);
     harness.idle(45);
     harness.tick(harness.now_ms + 3_600_000);
@@ -387,7 +433,11 @@ fn a_pending_limit_counts_from_the_end_of_the_prefetch() {
 
 #[test]
 fn a_stalled_wildcard_subscriber_keeps_the_messages_of_lossless_topics() {
-    let mut harness = subscribed(tight("kept", blocking(0)), "/topic/>", plain);
+    let limits = Limits {
+        policies: Policies::new(vec![rule(">", impatient()), rule("kept", blocking(0))]),
+        ..dropping()
+    };
+    let mut harness = subscribed(limits, "/topic/>", plain);
     for number in 0..2 * MANY {
         harness.burst(["/topic/kept", T][number as usize % 2], number..number + 1);
     }
@@ -478,7 +528,7 @@ fn a_spill_of_many_steps_is_delivered_dropped_or_released_completely() {
         let mut harness = subscribed(
             Limits {
                 volatile_queue_bytes_max: 2_000,
-                ..Limits::default()
+                ..limited(&impatient())
             },
             T,
             plain,

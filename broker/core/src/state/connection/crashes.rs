@@ -1,6 +1,6 @@
 //! Isolates a message that keeps crashing its consumers.
 //!
-//! When a connection is lost, the oldest unacknowledged message of each consumer is suspected. After repeated crashes,
+//! When a connection is lost, the oldest unfinished message of each consumer is suspected. After repeated crashes,
 //! nothing follows it to its consumer, and no other suspect to its connection. That ends after a time, because the
 //! consumer may be waiting for a full batch.
 
@@ -11,9 +11,10 @@ use crate::ClientKind;
 use crate::api::admin::Stall;
 use crate::api::command::AcknowledgeMode;
 use crate::api::ids::DeliveryId;
-use crate::state::entry::Entry;
+use crate::state::entry::{Entry, Memory};
 use crate::state::queue::feed::Feed;
-use crate::util::slab::Key;
+use crate::state::transaction::{Acknowledged, Transaction};
+use crate::util::slab::{Key, Slab};
 
 const CRASHES_BEFORE_ISOLATION: u32 = 3;
 
@@ -127,22 +128,46 @@ impl Crashes {
 impl Subscription {
     #[inline]
     pub(super) fn has_isolated(&self) -> bool {
-        self.isolated
-            .is_some_and(|it| self.outstanding.contains_key(&it))
+        self.isolated.is_some()
+    }
+}
+
+impl Connection {
+    /// The acknowledgements in its open transactions. Their messages may still be in the application's hands.
+    fn uncommitted<'a>(
+        &'a self,
+        transactions: &'a Slab<Transaction>,
+    ) -> impl Iterator<Item = &'a Acknowledged> {
+        let open = (self.transactions.values()).filter_map(|key| transactions.get(*key));
+        open.flat_map(|transaction| &transaction.acknowledged)
     }
 }
 
 impl Clients {
-    /// Counts a lost connection against the first message of each of its consumers.
-    pub(crate) fn note_crash(&mut self, key: Key<Connection>) -> Vec<Culprit> {
+    /// Counts a lost connection against the oldest unfinished message of each of its consumers.
+    pub(crate) fn note_crash(
+        &mut self,
+        key: Key<Connection>,
+        transactions: &Slab<Transaction>,
+    ) -> Vec<Culprit> {
         let (connection, mut culprits) = (&self.connections[key], Vec::new());
+        let mut uncommitted: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for one in connection.uncommitted(transactions) {
+            uncommitted.entry(one.subscription).or_default().push(one);
+        }
+        let total = connection.outstanding + uncommitted.values().map(Vec::len).sum::<usize>();
         for &consumer in connection.subscriptions.values() {
             let subscription = &self.subscriptions[consumer];
+            let acknowledged = uncommitted.remove(&consumer).unwrap_or_default();
+            let first = subscription.outstanding.first_key_value();
+            let oldest = (acknowledged.iter())
+                .map(|it| (it.delivery, it.source, &it.entry))
+                .chain(first.map(|(id, entry)| (*id, subscription.source_of(entry), entry)))
+                .min_by_key(|(delivery, ..)| *delivery);
             if connection.peer.kind != ClientKind::Bridge
                 && subscription.stream.is_none()
                 && subscription.mode != AcknowledgeMode::Auto
-                && let Some((&delivery, entry)) = subscription.outstanding.first_key_value()
-                && let Source::Feed(feed) = subscription.source_of(entry)
+                && let Some((delivery, Source::Feed(feed), entry)) = oldest
             {
                 let crashes = self.crashes.count(feed, entry);
                 if connection.peer.kind == ClientKind::OpenWire
@@ -153,7 +178,12 @@ impl Clients {
                     lost.suspects.push((feed, entry.sequence));
                     lost.latest = self.crashes.total;
                 }
-                if subscription.has_isolated() && subscription.outstanding.len() == 1 {
+                let is_isolated = subscription.isolated == Some(delivery)
+                    && subscription.outstanding.len() + acknowledged.len() == 1;
+                // Its work may take longer than an isolation lasts.
+                let is_sole =
+                    total == 1 && crashes > CRASHES_BEFORE_ISOLATION && connection.mqtt.is_none();
+                if is_isolated || is_sole {
                     culprits.push(Culprit {
                         feed,
                         consumer,
@@ -164,6 +194,26 @@ impl Clients {
             }
         }
         culprits
+    }
+
+    /// Takes a culprit from its consumer, or from the local transaction that has acknowledged it.
+    pub(crate) fn take_culprit(
+        &mut self,
+        culprit: &Culprit,
+        transactions: &mut Slab<Transaction>,
+        memory: &mut Memory,
+    ) -> Option<Entry> {
+        let only = culprit.delivery..=culprit.delivery;
+        if let Some((_, entry)) = self.take_back(culprit.consumer, &only, memory) {
+            return Some(entry);
+        }
+        let connection = &self.connections[self.subscriptions[culprit.consumer].connection];
+        connection.transactions.values().find_map(|key| {
+            let transaction = transactions.get_mut(*key).filter(|it| it.xid.is_none())?;
+            let all = &mut transaction.acknowledged;
+            let index = all.iter().position(|it| it.delivery == culprit.delivery)?;
+            Some(all.remove(index).entry)
+        })
     }
 
     /// Whether a suspect must wait until the consumer's connection has finished another.
@@ -222,12 +272,18 @@ impl Clients {
     /// Returns the feeds and consumers that can continue.
     pub(crate) fn end_isolations(
         &mut self,
+        transactions: &Slab<Transaction>,
         now_ms: u64,
     ) -> (BTreeSet<Key<Feed>>, BTreeSet<Key<Subscription>>) {
         let (mut feeds, mut consumers) = (BTreeSet::new(), BTreeSet::new());
         self.crashes.isolations.retain(|_, isolation| {
             if let Some(consumer) = self.subscriptions.get_mut(isolation.consumer) {
-                if consumer.has_isolated()
+                let connection = &self.connections[consumer.connection];
+                let is_unfinished = |delivery| {
+                    consumer.outstanding.contains_key(&delivery)
+                        || (connection.uncommitted(transactions)).any(|it| it.delivery == delivery)
+                };
+                if consumer.isolated.is_some_and(is_unfinished)
                     && now_ms.abs_diff(isolation.since_ms) < isolation.duration_ms
                 {
                     return true;

@@ -100,6 +100,9 @@ pub(crate) struct Failed {
     evictions: usize,
     /// The redeliveries under this master that `trust_delivery_order` would have avoided.
     pub(crate) avoidable_repeats: u64,
+    /// The default crash limit has dead-lettered a message, and none has been acknowledged since. The consumers may
+    /// be crashing on every message.
+    pub(crate) awaits_acknowledgement: bool,
 }
 
 /// A read under way. The memory for its answer is reserved.

@@ -183,7 +183,7 @@ fn describe(status: &wire::DestinationStatus, stall: &Stall) -> wire::Problem {
             format!(
                 "Consumers lost their connection {crashes} times with the message {id:?}, so it is delivered alone."
             ),
-            "Move or delete that message, or set the policy consumer_crashes_max to dead-letter it.",
+            "Check the consumers' logs. If that message is the cause, move or delete it, or lower the policy consumer_crashes_max.",
         ),
         Stall::Prepared { messages: count } => (
             "prepared_transaction",

@@ -186,7 +186,13 @@ impl Broker {
 
     pub(super) fn has_stalled(&self, subscriber: Subscriber) -> bool {
         let spill = self.spills.by_subscriber.get(&subscriber);
-        spill.is_some_and(|it| self.is_idle_for(subscriber, it.timeout_ms))
+        // The oldest message is dropped first, and its topic may have none in the spill.
+        let is_oldest_due = || {
+            let topic = self.buffered_topic(subscriber, Class::Droppable);
+            let topic = topic.and_then(|key| self.topics.get(key));
+            topic.is_none_or(|it| self.is_idle_for(subscriber, it.policy.stall_timeout_ms()))
+        };
+        spill.is_some_and(|it| self.is_idle_for(subscriber, it.timeout_ms)) && is_oldest_due()
     }
 
     fn is_idle_for(&self, subscriber: Subscriber, timeout_ms: u64) -> bool {
@@ -237,7 +243,7 @@ impl Broker {
         let (used, limit, _) = self.overflow_usage();
         let (feed, policy) = (&self.feeds[queue], &self.topics[topic].policy);
         let activity = self.spills.watch.mqtt_queues.entry(queue).or_default();
-        activity.idle_ms(feed.dequeued) < policy.stall_timeout_ms()
+        activity.idle_ms(feed.dequeued) < policy.qos_0_stall_timeout_ms()
             && feed.bytes() < droppable_bytes_max(policy, &self.limits)
             && self.flow.disk_shortage.is_none()
             && used < limit / 2

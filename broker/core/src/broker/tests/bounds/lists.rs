@@ -80,6 +80,7 @@ fn groups_whose_names_are_cut_or_not_listed_keep_their_consumers() {
 fn a_message_with_a_long_id_is_named_and_kept_through_many_crashes() {
     let mut harness = Harness::connected(limited(&Settings {
         redeliveries_max: Some(1_000),
+        consumer_crashes_max: Some(0),
         ..Settings::default()
     }));
     let id = "€".repeat(86);
