@@ -40,7 +40,8 @@ class Exposed(Broker):
         return self.command("serve", "--check-config")
 
     def admits(self, *login):
-        return replicamq("send", "a", "x", "--broker", f"tcp://{ADDRESS}:{self.address('stomp')[1]}", *login).returncode == 0
+        broker = f"tcp://{ADDRESS}:{self.address('stomp')[1]}"
+        return replicamq("send", "a", "x", "--broker", broker, *login).returncode == 0
 
     def remotely(self, *arguments):
         return replicamq(*arguments, "--node", f"{ADDRESS}:{self.address('admin')[1]}")

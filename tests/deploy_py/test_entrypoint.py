@@ -146,7 +146,8 @@ def container(in_image, tmp_path):
     @contextmanager
     def run(**variables):
         start, log = in_image(*SERVE), tmp_path / "log"
-        with log.open("w") as file, subprocess.Popen(start["args"], env=start["env"] | variables, stderr=file) as broker:
+        start["env"] |= variables
+        with log.open("w") as file, subprocess.Popen(**start, stderr=file) as broker:
             try:
                 assert replicamq("check", "master", "--wait", f"{WAIT_SECONDS}s").returncode == 0, log.read_text()
                 yield log.read_text
