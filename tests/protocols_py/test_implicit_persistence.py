@@ -70,8 +70,8 @@ def test_every_kept_copy_survives_a_crash(start_broker, paho):
         assert stored(client, "/queue/orders") == ["jolokia", "amqp", "stomp", "result"]
         assert stored(client, "/queue/jobs") == []
         assert stored(client, "/queue/forwarded") == ["forwarded"]
-        assert stored(client, "/queue/Consumer.a.VirtualTopic.news") == ["news"]
         assert stored(client, "/topic/VirtualTopic.news", **DURABLE) == ["news"]
+        assert stored(client, "/queue/Consumer.a.VirtualTopic.news") == ["news"]
 
 
 def test_moves_copies_and_imports_stay_stored(start_broker, tmp_path):
