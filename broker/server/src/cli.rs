@@ -111,7 +111,7 @@ enum Command {
 #[command(after_help = "\
 Examples:
   replicamq serve
-  replicamq serve --openwire tcp://0.0.0.0:61616 --directory /var/lib/replicamq
+  replicamq serve --openwire tcp://0.0.0.0:61616 --users-file users --directory /var/lib/replicamq
   replicamq serve --config /etc/replicamq/node.toml
   replicamq serve --config /etc/replicamq/node.toml --check-config
   replicamq serve --config /opt/activemq/conf/activemq.xml
@@ -125,6 +125,7 @@ Configuration file for one node of a three-node cluster:
   admin = \"tcp://0.0.0.0:8161\"
   directory = \"/var/lib/replicamq\"
   security_token_file = \"/etc/replicamq/token\"
+  users_file = \"/etc/replicamq/users\"
 
 Clients list all nodes and find the master: failover:(tcp://broker-1:61616,tcp://broker-2:61616,tcp://broker-3:61616)")]
 pub(crate) struct ServeArgs {
