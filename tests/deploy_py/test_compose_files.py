@@ -9,12 +9,14 @@ import yaml
 from conftest import ROOT, tracked
 from support.failover.hosts import script
 
-# The second broker is master. The file `unsafe` makes `can-stop` fail on the first, and `volumes` lists projects with data.
+# The second broker is master. The file `unsafe` makes `can-stop` fail on the first.
+# The file `volumes` lists the projects that have data.
 DOCKER = """#!/bin/sh
 echo "$*" | sed 's/.*[.]yml //' >>{folder}/calls
 case "$*" in
     "volume ls"*) cat {folder}/volumes 2>/dev/null || true ;;
-    *" config") printf '  REPLICAMQ_CLIENT_LOGIN: null\\n  ACTIVEMQ_CONNECTION_USER: ""\\n'; sed 's/^/  /; s/=/: /' {folder}/.env ;;
+    *" config") printf '  REPLICAMQ_CLIENT_LOGIN: null\\n  ACTIVEMQ_CONNECTION_USER: ""\\n'
+        sed 's/^/  /; s/=/: /' {folder}/.env ;;
     *"status --json"*) echo '"role":"master" "role":"replica" "role":"replica"' ;;
     *"broker-2 replicamq check master"*) ;;
     *"check master"*) exit 1 ;;

@@ -1,7 +1,7 @@
 """The shortest producer and consumer of each library, without options, through a restart, a master kill and a handover.
 
-A program takes `LIBRARY send|receive PORT QUEUE PREFIX COUNT`. A producer sends PREFIX-0 and so on, and prints each body
-that its library reports as confirmed. A consumer prints `ready`, and then each body.
+A program takes `LIBRARY send|receive PORT QUEUE PREFIX COUNT`. A producer sends PREFIX-0 and so on, and prints each
+body that its library reports as confirmed. A consumer prints `ready`, and then each body.
 """
 
 import os

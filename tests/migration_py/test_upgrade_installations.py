@@ -1,6 +1,7 @@
 """Upgrades each kind of installation from the last release while it serves, with its ports beyond loopback.
 
-An open one must be refused at its first node, and a secured one must need no change. `make test-upgrade` sets REPLICAMQ_EARLIER.
+An open one must be refused at its first node, and a secured one must need no change.
+`make test-upgrade` sets REPLICAMQ_EARLIER.
 """
 
 import os

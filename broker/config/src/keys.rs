@@ -384,7 +384,7 @@ keys! {
     "Shared directory and SQL database" {
         /// Directory that all brokers mount, for store = shared; the broker that holds its lock is master
         shared_directory: PathBuf, "REPLICAMQ_SHARED_DIRECTORY", "DIR", Restart, Kept, NoDigest;
-        /// Database for store = sql, as postgres://HOST:PORT/NAME, mysql://HOST:PORT/NAME or a JDBC URL; several hosts are tried in order, and the sslmode option selects TLS
+        /// Database for store = sql, as postgres://HOST:PORT/NAME, mysql://HOST:PORT/NAME or a JDBC URL; several hosts are tried in order, and the sslmode option selects TLS, which is required beyond loopback by default
         sql_url: SqlUrl, "REPLICAMQ_SQL_URL", "URL", Restart, Kept, NoDigest;
         /// User name for the database [default: the user in sql_url]
         sql_user: String, "REPLICAMQ_SQL_USER", "NAME", Restart, Kept, NoDigest;

@@ -148,7 +148,7 @@ fn a_refusal_names_the_cause_but_not_the_password() {
         ("mysql://db/mq?sslMode=strict", "mode is unknown"),
         ("mysql://db/mq?trustCertificateKeyStorePassword=hunter2", "Java key stores"),
         ("mysql://db/mq?enabledTLSProtocols=TLSv1.3", "`enabledTLSProtocols` is not supported"),
-        ("mysql://db/mq?allowPublicKeyRetrieval=false", "sslMode=REQUIRED"),
+        ("mysql://localhost/mq?allowPublicKeyRetrieval=false", "sslMode=REQUIRED"),
         ("mysql://db/mq?serverSslCert=classpath:ca.pem", "PEM file"),
         ("postgres://db/mq?sslcert=/c.pem&sslkey=/k.p12", "PEM file"),
         ("postgres://db/mq?sslcert=/c.pem", "only one of"),
