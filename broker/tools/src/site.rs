@@ -62,6 +62,11 @@ pub async fn mark_exported(access: &Access, generation: u64) -> anyhow::Result<(
 
 /// Fails on a site that runs no broker, whose empty lists would look like lost data.
 pub(crate) fn require_active(status: &StatusResponse) -> anyhow::Result<()> {
+    let is_waiting = |site: &SiteStatus| site.state() == SiteState::WaitingForPeer;
+    ensure!(
+        !status.site.as_ref().is_some_and(is_waiting),
+        "this primary site does not serve clients until the other site answers: if that one was not promoted, run `replicamq site resume`"
+    );
     ensure!(
         !status.is_passive_site(),
         "this {} site does not serve clients: see `replicamq site status`",
