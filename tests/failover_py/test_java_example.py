@@ -111,7 +111,7 @@ def test_a_reset_leaves_nothing_to_replay(jar, tmp_path):
             Admin admin = launch.admin;
             admin.request("POST", "/durables", "{\\"client_id\\":\\"c\\",\\"name\\":\\"n\\",\\"topic\\":\\"t\\"}").orElseThrow();
             for (String path : new String[] {"/queues/q/messages", "/topics/t/messages"}) {
-                admin.request("POST", path, "{\\"body\\":\\"old\\"}").orElseThrow();
+                admin.request("POST", path, "{\\"body\\":{\\"text\\":\\"old\\"}}").orElseThrow();
             }
             new Reset(admin).run();
             for (String name : new String[] {"/queue/q", "/topic/t"}) {
