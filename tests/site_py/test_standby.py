@@ -105,6 +105,8 @@ def test_clients_are_told_the_nodes_of_both_sites_even_without_a_link(new_pair, 
     pair.switchover()
     pair.east.kill()
     pair.west.fail_over()
+    if size == 1:
+        pair.west.resume()
     until("west lists both sites", lambda: announced_servers(pair.west) == expected)
 
 
