@@ -109,7 +109,8 @@ def test_a_reset_leaves_nothing_to_replay(jar, tmp_path):
             Launch launch = new Launch(null);
             launch.awaitReady();
             Admin admin = launch.admin;
-            admin.request("POST", "/durables", "{\\"client_id\\":\\"c\\",\\"name\\":\\"n\\",\\"topic\\":\\"t\\"}").orElseThrow();
+            String durable = "{\\"client_id\\":\\"c\\",\\"name\\":\\"n\\",\\"topic\\":\\"t\\"}";
+            admin.request("POST", "/durables", durable).orElseThrow();
             for (String path : new String[] {"/queues/q/messages", "/topics/t/messages"}) {
                 admin.request("POST", path, "{\\"body\\":{\\"text\\":\\"old\\"}}").orElseThrow();
             }
