@@ -19,7 +19,7 @@ async fn channel(broker: &Broker) -> Channel {
 
 #[tokio::test]
 async fn a_purge_by_the_library_can_be_replayed_by_its_number() {
-    let (broker, connection) = start(memory().admin(ANY_PORT).toml(HISTORY)).await;
+    let (broker, connection) = start(memory().admin(ANY_PORT)).await;
     for text in ["first", "second"] {
         connection.send("q", Message::text(text)).await.unwrap();
         assert_eq!(broker.admin().purge("q", "").await, Ok(1));
