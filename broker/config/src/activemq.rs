@@ -70,6 +70,7 @@ fn assignment(text: &str) -> Result<(String, String), String> {
 
 /// Everything besides the XML that a conversion depends on.
 #[derive(Debug, Clone)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(crate) struct Context {
     pub(crate) options: XmlOptions,
     pub(crate) variables: Variables,

@@ -97,6 +97,15 @@ fn log_admin_port(address: SocketAddr, advertised: &Address, is_tls: bool) {
     tracing::info!(%address, "admin listening on {address}; query it with `replicamq status --node {reachable}`");
 }
 
+fn spawn_watchers(tasks: &mut JoinSet<()>, admin: &AdminHandle, config: &Config) {
+    if config.cluster.is_some() || config.has_standbys() || config.site.is_some() {
+        tasks.spawn(admin.clone().watch_digest());
+    }
+    tasks.spawn(Arc::clone(admin.authenticator()).refresh_keys());
+    tasks.spawn(admin.clone().watch_conditions());
+    tasks.spawn(admin.clone().keep_definitions_copy());
+}
+
 /// Runs a broker until it is told to stop.
 pub(crate) async fn serve(
     mut config: Config,
@@ -123,12 +132,7 @@ pub(crate) async fn serve(
         tasks.spawn(Arc::clone(controls.admin.monitor()).pulse());
         log_admin_port(address, &listen.advertised, config.admin_tls);
     }
-    if config.cluster.is_some() || config.has_standbys() || config.site.is_some() {
-        tasks.spawn(controls.admin.clone().watch_digest());
-    }
-    tasks.spawn(Arc::clone(controls.admin.authenticator()).refresh_keys());
-    tasks.spawn(controls.admin.clone().watch_conditions());
-    tasks.spawn(controls.admin.clone().keep_definitions_copy());
+    spawn_watchers(&mut tasks, &controls.admin, &config);
     let mut tracker = JoinSet::new();
     tracker.spawn(controls.admin.clone().track_definitions());
     tracker.spawn(controls.admin.clone().confirm_login_choice());

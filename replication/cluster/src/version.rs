@@ -16,7 +16,7 @@ pub(crate) const PROTOCOL_MIN: u32 = 1;
 /// The oldest keyspace format that a peer may advertise. Every master writes at least this format.
 const PEER_FORMAT_MIN: u32 = 8;
 
-/// Whether a node that advertises this keyspace format, or none, cannot share a cluster or a store with this build.
+/// Whether a node that advertises this keyspace format, or none, cannot share a cluster or a store with this node.
 #[must_use]
 pub const fn is_too_old(keyspace_format: Option<u32>) -> bool {
     !matches!(keyspace_format, Some(PEER_FORMAT_MIN..))

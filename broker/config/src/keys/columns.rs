@@ -11,7 +11,7 @@ pub struct Setting {
     pub digest: Digest,
 }
 
-/// What a running node needs to apply a new value.
+/// Whether a new value takes effect at a reload or needs a restart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Change {
     Reload,

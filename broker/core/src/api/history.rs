@@ -111,6 +111,7 @@ pub struct Located {
 
 /// The history of one destination.
 #[derive(Debug, Clone, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub struct Outline {
     pub segments: Vec<(Range<u64>, Segment)>,
     /// Later entries have this position or a higher one, except those of a purge or deletion that has begun.

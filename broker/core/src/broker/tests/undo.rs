@@ -71,7 +71,7 @@ fn a_subscription_is_kept_if_an_operator_deletes_it_but_not_if_its_client_does()
     harness.connect(D, Some("d"));
     for (number, name) in [(1, "q"), (2, "own")] {
         harness.subscribe_with(D, number, "/topic/t", |it| {
-            it.durable = Some(name.to_owned())
+            it.durable = Some(name.to_owned());
         });
         harness.unsubscribe(D, number);
     }
