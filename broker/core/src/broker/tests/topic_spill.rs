@@ -240,9 +240,10 @@ fn advisories_have_a_timeout_that_drops_no_other_message() {
             harness.burst(&format!("/queue/{name}{number}"), 0..1);
         }
         harness.idle(25);
-        assert_eq!(harness.lost(DiscardReason::SlowSubscriber), 0);
+        // Dropped advisories are logged, but not counted as discards.
+        assert!(harness.notes.is_empty());
         harness.idle(10);
-        assert_eq!(harness.lost(DiscardReason::SlowSubscriber) > 0, is_dropped);
+        assert_eq!(harness.notes.len(), usize::from(is_dropped));
     }
 }
 
