@@ -510,6 +510,8 @@ mod tests {
             pending_messages_max: Some(usual.pending_messages_max()),
             pending_bytes_max: Some(usual.pending_bytes_max()),
             dead_letter_duplicates: Some(usual.dead_letter_duplicates()),
+            slow_subscriber_timeout_ms: Some(usual.slow_subscriber_timeout_ms()),
+            consumer_crashes_max: Some(usual.consumer_crashes_max()),
             history_ms: Some(usual.history_ms()),
             history_bytes_max: Some(usual.history_bytes_max()),
             ..Settings::default()
