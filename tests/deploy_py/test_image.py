@@ -95,6 +95,16 @@ def test_by_default_there_is_no_further_port_and_no_known_password():
             assert docker("exec", broker.name, "head", "-1", path)
 
 
+@pytest.mark.long
+def test_by_default_clients_need_the_generated_password_also_after_a_restart():
+    with running({"REPLICAMQ_MQTT": "tcp://0.0.0.0:1883"}) as broker:
+        docker("restart", broker.name)
+        broker.wait()
+        [password] = re.findall(r"messaging password for the user app: (\w+)", broker.log())
+        assert broker.admits("app", password)
+        assert not broker.admits() and not broker.admits("app", "wrong")
+
+
 def test_activemqs_command_opens_its_ports():
     with running({}, "activemq", "console") as broker:
         until("it announces its start", lambda: re.search("Apache ActiveMQ.*started", broker.log()))

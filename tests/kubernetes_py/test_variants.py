@@ -83,7 +83,8 @@ def test_two_brokers_share_a_postgresql_database(release, namespace):
     address = start_postgres(namespace, PASSWORD)
     namespace.set_secret("database", {"secret": PASSWORD})
     login = {"user": "activemq", "existingSecret": "database", "passwordKey": "secret"}
-    release.install(SMALL | {"mode": "sql", "sql": {"url": f"postgres://{address}/activemq", **login}})
+    url = f"postgres://{address}/activemq?sslmode=disable"
+    release.install(SMALL | {"mode": "sql", "sql": {"url": url, **login}})
     until("there is a standby", lambda: roles(release) == ["master", "standby"])
     assert not release.pods("zookeeper")
     send(release, "orders", "first")
