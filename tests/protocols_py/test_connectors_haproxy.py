@@ -30,7 +30,7 @@ PORTS = {key: MOVED[port] for key, port in USUAL.items()}
 def shared_cluster(tmp_path_factory):
     """Has the keys that the example's comment asks for."""
     keys = "\n".join(re.findall(r"(?m)^# +(proxy_\w+ = \S+)", EXAMPLE)).replace("10.0.0.5", PROXY)
-    cluster = ProtocolCluster(tmp_path_factory.mktemp("cluster"), keys)
+    cluster = ProtocolCluster(tmp_path_factory.mktemp("cluster"), f"{keys}\nclient_login = false")
     for host, node in zip(NODES, cluster.members.values(), strict=True):
         for key, port in PORTS.items():
             old = "{}:{}".format(*node.address(key))

@@ -148,13 +148,17 @@ def test_names_are_stored_exactly_whatever_the_defaults_of_the_database(groups, 
     group = groups.start(database)
     producer = group.client()
     for name in ODD_NAMES:
-        producer.send(f"/queue/{name}", name.encode(), message_id=name)
+        # Only an operator can name a queue with a trailing blank.
+        producer.send(f"/queue/{name if name == name.strip() else 'detour'}", name.encode(), message_id=name)
+        if name != name.strip():
+            group.master().run("queue", "move", "detour", name)
         group.master().run("durable", "create", name, "prices", "--client-id", name)
     assert database.depths() == {f"queue://{name}": 1 for name in ODD_NAMES}
     assert database.run("SELECT COUNT(*) FROM ACTIVEMQ_MSGS WHERE CONTAINER = 'queue://orders'") == [["1"]]
     subscriptions = database.run("SELECT CLIENT_ID, SUB_NAME FROM ACTIVEMQ_ACKS")
     assert sorted(subscriptions) == sorted([name, name] for name in ODD_NAMES)
     group.fail_over()
+    group.master().run("queue", "move", "orders ", "detour")
     for name in ODD_NAMES:
-        assert take_and_leave(group, f"/queue/{name}", 1) == [name.encode()]
+        assert take_and_leave(group, f"/queue/{name if name == name.strip() else 'detour'}", 1) == [name.encode()]
     assert database.depths() == {}
