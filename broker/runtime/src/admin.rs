@@ -45,6 +45,7 @@ pub use self::caller::{Caller, Role};
 pub(crate) use self::convert::role_name;
 pub use self::handle::{AdminError, AdminHandle};
 pub(crate) use self::library::Admin;
+#[cfg(feature = "rocksdb")]
 pub(crate) use self::monitor::DiskSpace;
 pub use self::monitor::{HistogramSnapshot, NodeMetrics, increase};
 pub(crate) use self::monitor::{Monitor, Outlook, Readiness};

@@ -53,6 +53,10 @@ impl Fault {
     }
 
     /// Stored data is corrupt.
+    #[cfg_attr(
+        not(feature = "rocksdb"),
+        expect(dead_code, reason = "only the replicated store reports it")
+    )]
     pub(crate) fn corruption(error: impl Error + Send + Sync + 'static) -> Self {
         Self {
             kind: Kind::Corruption,
@@ -61,6 +65,10 @@ impl Fault {
     }
 
     /// A read failed, and may succeed after a restart.
+    #[cfg_attr(
+        not(feature = "rocksdb"),
+        expect(dead_code, reason = "only the replicated store reports it")
+    )]
     pub(crate) fn unreadable(
         error: impl Error + Send + Sync + 'static,
         as_corruption: Self,

@@ -34,6 +34,7 @@ pub use replicated::Replicated;
 pub use volume::is_volume_full;
 
 /// How often the holder of a lock renews its lease within the lease's duration.
+#[cfg(any(feature = "rocksdb", feature = "sql"))]
 pub(crate) const RENEWALS_PER_LEASE: u32 = 6;
 
 /// Saturates at `u64::MAX`.

@@ -32,6 +32,7 @@ use self::conditions::{Condition, Conditions, Findings};
 pub(crate) use self::elections::{Elections, Outlook};
 use self::histogram::Histogram;
 pub use self::histogram::HistogramSnapshot;
+#[cfg(feature = "rocksdb")]
 pub(crate) use self::metrics::DiskSpace;
 pub use self::metrics::NodeMetrics;
 pub(super) use self::network_problems::network_problems;
