@@ -1,5 +1,6 @@
 //! Reading a configuration file, so that what is wrong is shown where it stands.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::Path;
 
@@ -88,20 +89,18 @@ pub(super) fn parse(text: &str, path: &Path, origins: &mut Origins) -> Result<Ke
 
 /// Empties each line above the first table that sets a key a second time in the same words, as an appending script does.
 fn without_repeated_lines(text: &str) -> String {
-    let mut text = text.to_owned();
-    while let Err(error) = DeTable::parse(&text)
-        && error.message().starts_with("duplicate key")
-        && let Some(Range { start, .. }) = error.span()
-        && let Some((above, rest)) = text.split_at_checked(start)
-        && let Some(line) = rest.lines().next()
-        && above.lines().any(|earlier| earlier == line)
-        && !above
-            .lines()
-            .any(|earlier| earlier.trim_start().starts_with('['))
-    {
-        text = [above, &rest[line.len()..]].concat();
-    }
-    text
+    let (mut seen, mut is_above_tables) = (BTreeSet::new(), true);
+    let lines = text.split('\n').map(|line| {
+        is_above_tables &= !line.trim_start().starts_with('[');
+        let is_setting =
+            || DeTable::parse(line.trim_end()).is_ok_and(|it| !it.get_ref().is_empty());
+        if is_above_tables && !seen.insert(line) && is_setting() {
+            ""
+        } else {
+            line
+        }
+    });
+    lines.collect::<Vec<_>>().join("\n")
 }
 
 /// `locate` gives the origin of a line, which is in another file if the text was generated.
