@@ -81,6 +81,10 @@ def test_a_switchover_interrupted_after_the_demotion_is_undone(pair, crashes, at
 def test_a_switchover_interrupted_after_the_promotion_can_only_be_finished(pair, crashes):
     sent = pair.east.fill(QUEUE, 50)
     interrupt(pair, "east", crashes)
+    if "west" in crashes:
+        # The whole site has restarted, so it cannot know whether east was promoted meanwhile.
+        pair.west.wait(state="waiting_for_peer")
+        pair.west.resume()
     sent += pair.west.fill(QUEUE, 50, first=50)
     assert pair.east.command("site", "switchover", "--undo").returncode == 1
     pair.wan.restore()
