@@ -153,6 +153,7 @@ def test_a_full_standby_site_follows_again_when_the_backlog_is_gone(new_pair, st
             client.send(QUEUE, noise.randbytes(400_000))
     pair.west.wait(state="blocked")
     pair.east.run("queue", "purge", "orders", "--yes")
+    pair.east.run("history", "erase", "orders", "--outcome", "purged", "--yes")
     sent = pair.east.fill(QUEUE, 3)
     until("the copy is replaced", lambda: "replacing its copy" in pair.west.master().log())
     pair.east.wait(state="streaming", lag_bytes=0)

@@ -1,5 +1,6 @@
 """Installations in ActiveMQ's layout that run from `conf/activemq.xml`, and the ZooKeeper server that some need."""
 
+import re
 import socket
 import subprocess
 from collections.abc import Iterator
@@ -37,7 +38,8 @@ class Installation(Node):
 
     @property
     def login(self) -> tuple[str, str]:
-        return "admin", "admin"
+        token = re.search(r'securityToken="(.*?)"', self.configuration.read_text())
+        return "admin", token[1] if token else "admin"
 
     def start(self) -> Self:
         """Returns when the console listens, which it also does on a standby."""
