@@ -227,6 +227,19 @@ async fn a_wiped_or_replaced_directory_is_recognised_until_it_is_filled() {
 }
 
 #[tokio::test]
+async fn a_node_without_a_store_says_so_from_its_first_registration() {
+    let zookeeper = empty_zookeeper().await;
+    let mut config = config(&zookeeper.address, "a");
+    config.lacks_store = true;
+    let mut node = Node::start(config);
+    let role = node.until(|event| match event {
+        MembershipEvent::Keeper { members, .. } => Some(members.values().next()?.role.clone()),
+        _ => None,
+    });
+    assert_eq!(role.await, "resyncing");
+}
+
+#[tokio::test]
 async fn an_older_copy_of_a_directory_is_recognised_until_it_is_filled() {
     let zookeeper = empty_zookeeper().await;
     let client = client(&zookeeper.address).await;

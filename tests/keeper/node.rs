@@ -42,6 +42,7 @@ pub(crate) fn config(address: &str, node: &str) -> MembershipConfig {
         admin_address: format!("{node}:61619"),
         keyspace_format: 8,
         is_rejoining: false,
+        lacks_store: false,
         security: replicamq_cluster::KeeperSecurity::default(),
         replication_tls: None,
         admin_tls: false,

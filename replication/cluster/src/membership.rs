@@ -29,6 +29,7 @@ mod znodes;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use replicamq_proto::reported::MemberRole;
 use replicamq_quorum::{Epoch, Keeper, NodeId, Position, VoterSet};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{JoinError, JoinSet};
@@ -89,6 +90,8 @@ pub struct MembershipConfig {
     pub past: Past,
     /// A master has begun to fill it, and counts on it: no other store does for this node any more.
     pub is_filling: bool,
+    /// The tables are unusable. The first znode says so, because later writes wait for the end of an election.
+    pub lacks_store: bool,
     /// The cluster that the data directory belongs to, if it belongs to one.
     pub cluster: Option<String>,
     /// The operator's preference.
@@ -409,8 +412,13 @@ impl Membership {
     /// Joins the cluster; what happens comes through `events`. Call it inside a tokio runtime.
     pub fn start(config: MembershipConfig, events: mpsc::Sender<MembershipEvent>) -> Self {
         let (claims, claimed) = mpsc::channel(CLAIMS_MAX);
+        let role = if config.lacks_store {
+            MemberRole::Resynchronizing
+        } else {
+            MemberRole::Electing
+        };
         let (advert, adverts) = watch::channel(Advert {
-            role: "electing".to_owned(),
+            role: role.to_string(),
             durable: Position::default(),
             past: Past::default(),
             disk: DiskUsage::default(),

@@ -224,6 +224,7 @@ impl Process {
             store: identity.store,
             past: past(store, recovered),
             is_filling: recovered.filling,
+            lacks_store: store.is_log_only(),
             cluster: identity.cluster,
             weight: cluster.weight,
             replication_address: cluster.replication.advertised.authority(),
