@@ -18,6 +18,7 @@ pub(super) mod path;
 mod read;
 pub(super) mod request;
 mod subscribers;
+mod text;
 
 use axum::extract::Request as HttpRequest;
 use axum::http::{Method, header};
@@ -30,6 +31,7 @@ use serde_json::{Value, json};
 
 use self::failure::Failure;
 use self::request::{Command, Options, Request};
+use self::text::Text;
 use super::rest;
 use crate::BODY_BYTES_MAX;
 use crate::body::check_json;
@@ -38,7 +40,7 @@ use crate::guard::Auth;
 
 pub(super) const PATH: &str = "/api/jolokia";
 
-/// Once a bulk response has this size, its remaining requests fail.
+/// Once a bulk response takes this much memory, its remaining requests fail.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 /// The requests of a bulk, and those among them that list more than one bean.
@@ -104,45 +106,46 @@ pub(super) async fn handle(Auth(admin): Auth, request: HttpRequest) -> Response 
         Some("application/json") => "application/json;charset=utf-8",
         _ => "text/plain;charset=utf-8",
     };
-    ([(header::CONTENT_TYPE, media_type)], body).into_response()
+    ([(header::CONTENT_TYPE, media_type)], body.into_body()).into_response()
 }
 
 /// One malformed request fails a whole bulk, before any of it is performed.
-async fn post(admin: &AdminHandle, body: &[u8], options: &Options) -> String {
+async fn post(admin: &AdminHandle, body: &[u8], options: &Options) -> Text {
     let body = body.strip_prefix(b"\xef\xbb\xbf").unwrap_or(body);
     if let Err(error) = check_json(body, CONTAINERS_MAX) {
-        return Failure::invalid(error.message).response().to_string();
+        return refusal(&Failure::invalid(error.message));
     }
     let bulk = match serde_json::from_slice(body) {
         Ok(Value::Array(bulk)) => bulk,
         Ok(single) => return answer(admin, Request::of_json(&single, options)).await,
-        Err(error) => {
-            let failure = Failure::invalid(format!("Invalid JSON request: {error}"));
-            return failure.response().to_string();
-        }
+        Err(error) => return refusal(&Failure::invalid(format!("Invalid JSON request: {error}"))),
     };
     let requests = match parse_bulk(bulk, options) {
         Ok(requests) => requests,
-        Err(failure) => return failure.response().to_string(),
+        Err(failure) => return refusal(&failure),
     };
-    let mut out = String::from("[");
-    for request in requests {
-        if out.len() > 1 {
-            out.push(',');
+    let mut out = Text::default();
+    for (index, request) in requests.into_iter().enumerate() {
+        if index > 0 {
+            out.push(",");
         }
-        if out.len() > budget::SMALL_RESPONSE_BYTES {
+        if out.held_bytes() > budget::SMALL_RESPONSE_BYTES {
             budget::reserve_response(RESPONSE_BYTES_MAX).await;
         }
-        if out.len() > RESPONSE_BYTES_MAX {
+        if out.held_bytes() > RESPONSE_BYTES_MAX {
             let failure = Failure::invalid("the response is too large: split the bulk request");
-            out.push_str(&envelope(&request, Err(failure)));
+            out.append(envelope(&request, Err(failure)));
         } else {
-            out.push_str(&answer(admin, Ok(request)).await);
+            out.append(answer(admin, Ok(request)).await);
         }
         // Some requests are answered without waiting, and other connections share this thread.
         tokio::task::yield_now().await;
     }
-    out + "]"
+    out.surrounded("[", "]")
+}
+
+fn refusal(failure: &Failure) -> Text {
+    failure.response().to_string().into()
 }
 
 fn parse_bulk(bulk: Vec<Value>, options: &Options) -> Result<Vec<Request>, Failure> {
@@ -169,15 +172,14 @@ fn parse_bulk(bulk: Vec<Value>, options: &Options) -> Result<Vec<Request>, Failu
     Ok(requests)
 }
 
-async fn answer(admin: &AdminHandle, request: Result<Request, Failure>) -> String {
+async fn answer(admin: &AdminHandle, request: Result<Request, Failure>) -> Text {
     match request {
         Ok(request) => envelope(&request, perform(admin, &request).await),
-        Err(failure) => failure.response().to_string(),
+        Err(failure) => refusal(&failure),
     }
 }
 
-/// The answer's value is JSON text.
-fn envelope(request: &Request, answer: Result<Answer<String>, Failure>) -> String {
+fn envelope(request: &Request, answer: Result<Answer<Text>, Failure>) -> Text {
     let mut response = match &answer {
         Ok(_) => json!({"status": 200, "timestamp": clock::unix_ms() / 1_000}),
         Err(failure) => failure.response(),
@@ -190,12 +192,14 @@ fn envelope(request: &Request, answer: Result<Answer<String>, Failure>) -> Strin
     }
     let response = response.to_string();
     match answer {
-        Ok(Answer { value, .. }) => format!("{{\"value\":{value},{}", &response[1..]),
-        Err(_) => response,
+        Ok(Answer { value, .. }) => {
+            value.surrounded("{\"value\":", &format!(",{}", &response[1..]))
+        }
+        Err(_) => response.into(),
     }
 }
 
-async fn perform(admin: &AdminHandle, request: &Request) -> Result<Answer<String>, Failure> {
+async fn perform(admin: &AdminHandle, request: &Request) -> Result<Answer<Text>, Failure> {
     if let Some(refusal) = request.refusal {
         return Err(admin
             .deny("use Jolokia", request.command.name(), refusal)
@@ -207,6 +211,9 @@ async fn perform(admin: &AdminHandle, request: &Request) -> Result<Answer<String
             let tree = list::list(admin, &request.path, options).await?;
             return Ok(Answer::complete(tree));
         }
+        Command::Read(name, wanted) if name.is_pattern() => {
+            return read::read_pattern(admin, name, wanted, request).await;
+        }
         Command::Read(name, wanted) => read::read(admin, name, wanted, options).await?,
         Command::Search(pattern) => {
             let beans = beans::find(admin, pattern).await?;
@@ -216,16 +223,18 @@ async fn perform(admin: &AdminHandle, request: &Request) -> Result<Answer<String
         Command::Version => Answer::complete(version(admin)),
         Command::Write(_) => unreachable!("it has a refusal"),
     };
-    let mut value = path::select(answer.value, &request.path).unwrap_or_default();
-    path::limit(
-        &mut value,
-        options.limit("maxDepth"),
-        options.limit("maxCollectionSize"),
-    );
+    let value = path::select(answer.value, &request.path).unwrap_or_default();
     Ok(Answer {
-        value: value.to_string(),
+        value: limited(value, options, 0).into(),
         is_truncated: answer.is_truncated,
     })
+}
+
+/// The text of a value that lies `level` levels deep in an answer, within the request's limits.
+fn limited(mut value: Value, options: &Options, level: usize) -> String {
+    let depth = options.limit("maxDepth") - level;
+    path::limit(&mut value, depth, options.limit("maxCollectionSize"));
+    value.to_string()
 }
 
 fn version(admin: &AdminHandle) -> Value {

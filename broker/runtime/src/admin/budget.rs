@@ -87,6 +87,7 @@ impl Budget {
             state: Mutex::new(State {
                 permits: [None, None],
                 running_since: Some(Instant::now()),
+                is_kept: false,
             }),
         });
         let mut response = ACCOUNT.scope(Arc::clone(&account), request).await;
@@ -119,6 +120,8 @@ struct State {
     permits: [Option<OwnedSemaphorePermit>; 2],
     /// The start of the request or the end of its last wait. `None` during a wait.
     running_since: Option<Instant>,
+    /// See [`keep_reservation`].
+    is_kept: bool,
 }
 
 /// Marks a wait for a share, until it ends or is cancelled.
@@ -172,7 +175,7 @@ impl Account {
     }
 }
 
-/// A body of one data frame. Once its size is known, the reservations shrink to that.
+/// The reservations shrink to the size of the body's data frame, unless they are kept.
 struct Reserved {
     body: Body,
     account: Arc<Account>,
@@ -189,6 +192,7 @@ impl HttpBody for Reserved {
         let frame = ready!(Pin::new(&mut self.body).poll_frame(context));
         if let Some(Ok(frame)) = &frame
             && let Some(data) = frame.data_ref()
+            && !self.account.state().is_kept
         {
             for permit in self.account.state().permits.iter_mut().flatten() {
                 drop(permit.split(permit.num_permits().saturating_sub(data.len())));
@@ -214,6 +218,13 @@ pub async fn reserve_response(bytes: usize) {
         && let Some(account) = Account::current()
     {
         account.reserve(Direction::Outbound, bytes).await;
+    }
+}
+
+/// Keeps the whole reservation until the response is written, for a body that is produced from data in memory.
+pub fn keep_reservation() {
+    if let Some(account) = Account::current() {
+        account.state().is_kept = true;
     }
 }
 

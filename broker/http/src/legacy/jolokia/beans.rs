@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use replicamq::host::{AdminError, AdminHandle};
+use replicamq::host::{AdminError, AdminHandle, budget};
 use replicamq_core::Difference;
 use replicamq_proto::admin::v1 as wire;
 use replicamq_proto::management::v1::Cache;
@@ -16,6 +16,9 @@ use super::subscribers::{self, Subscriber};
 use crate::legacy::lists;
 
 pub(super) const DOMAIN: &str = "org.apache.activemq";
+
+/// A request that finds more beans reserves memory for its response.
+const SMALL_BEANS_MAX: usize = 500;
 
 const SUBSCRIBER_KEYS: [&str; 4] = [
     "destinationType",
@@ -284,6 +287,9 @@ pub(super) async fn find(admin: &AdminHandle, pattern: &ObjectName) -> Result<Ve
     }
     for (name, one) in bridges::find(admin, &names, pattern).await? {
         add(name, Class::NetworkBridge, Subject::Bridge(one.into()));
+    }
+    if found.len() > SMALL_BEANS_MAX {
+        budget::reserve_response(usize::MAX).await;
     }
     Ok(found)
 }

@@ -408,12 +408,20 @@ async fn query(admin: &AdminHandle, kind: &str, arguments: &Arguments) -> Result
                 .collect::<Value>(),
         )
     };
-    let mut rows: Vec<_> = beans.iter().map(row).collect();
     let column = field("sortColumn");
-    rows.sort_by(|(_, left), (_, right)| {
-        let number = |row: &Value| row[&column].as_f64().unwrap_or(0.0);
-        number(left).total_cmp(&number(right))
+    let attribute = beans.first().and_then(|bean| {
+        let mut names = attributes::of(bean.class).map(|one| one.0);
+        names.find(|name| property_name(name) == column)
     });
+    let number = |bean: &Bean| {
+        let wanted = Wanted::One(attribute?.to_owned());
+        read::values(bean, &wanted, &facts)
+            .get(attribute?)?
+            .as_f64()
+    };
+    let numbered = beans.iter().map(|bean| (number(bean).unwrap_or(0.0), bean));
+    let mut rows: Vec<_> = numbered.collect();
+    rows.sort_by(|(left, _), (right, _)| left.total_cmp(right));
     if field("sortOrder").eq_ignore_ascii_case("desc") {
         rows.reverse();
     }
@@ -423,6 +431,7 @@ async fn query(admin: &AdminHandle, kind: &str, arguments: &Arguments) -> Result
         .into_iter()
         .skip(page.saturating_sub(1).saturating_mul(size))
         .take(size)
+        .map(|(_, bean)| row(bean))
         .collect();
     Ok(json!({"data": data, "count": beans.len()})
         .to_string()

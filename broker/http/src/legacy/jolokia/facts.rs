@@ -48,7 +48,8 @@ pub(super) struct Facts {
     pub(super) jobs: Jobs,
     pub(super) delayed_count: usize,
     pub(super) connections: BTreeMap<u64, wire::ConnectionStatus>,
-    destinations: Vec<wire::DestinationStatus>,
+    /// The names, by kind.
+    destinations: BTreeMap<&'static str, Vec<String>>,
     subscribers: Vec<Subscriber>,
     producers: Vec<wire::ProducerStatus>,
     /// By the kind and name of a queue.
@@ -77,7 +78,7 @@ impl Facts {
             delayed_count: 0,
             connections_refused: 0,
             connections: BTreeMap::new(),
-            destinations: Vec::new(),
+            destinations: BTreeMap::new(),
             subscribers: Vec::new(),
             producers: Vec::new(),
             groups: BTreeMap::new(),
@@ -100,7 +101,8 @@ impl Facts {
                 }
                 Need::Destinations(kind) => {
                     let all = destinations::list(admin, kind, "").await?;
-                    facts.destinations.extend(all);
+                    let names = facts.destinations.entry(kind).or_default();
+                    names.extend(all.into_iter().map(|one| one.name));
                 }
                 Need::Refusals => {
                     facts.connections_refused = admin.metrics().await?.connections_refused;
@@ -149,11 +151,15 @@ impl Facts {
 
     /// The answer with a value that was made from these facts.
     pub(super) fn answer(&self, value: Value) -> Answer {
-        let mut lists = self.groups.values();
         Answer {
             value,
-            is_truncated: lists.any(|groups| groups.len() >= NAMED_GROUPS_MAX),
+            is_truncated: self.is_truncated(),
         }
+    }
+
+    pub(super) fn is_truncated(&self) -> bool {
+        let mut lists = self.groups.values();
+        lists.any(|groups| groups.len() >= NAMED_GROUPS_MAX)
     }
 
     pub(super) fn groups_of(&self, queue: &wire::DestinationStatus) -> Value {
@@ -196,17 +202,13 @@ impl Facts {
 
     /// References to all destinations of one kind.
     pub(super) fn destinations(&self, kind: &str) -> Value {
-        let all = self.destinations.iter().filter(|one| one.kind == kind);
-        all.map(|one| reference(&self.names.destination(kind, &one.name)))
+        let all = self.destinations.get(kind).into_iter().flatten();
+        all.map(|name| reference(&self.names.destination(kind, name)))
             .collect()
     }
 
     pub(super) fn count(&self, kind: &str) -> Value {
-        self.destinations
-            .iter()
-            .filter(|one| one.kind == kind)
-            .count()
-            .into()
+        self.destinations.get(kind).map_or(0, Vec::len).into()
     }
 
     /// References to the subscribers that pass a test.

@@ -2,30 +2,29 @@
 
 use std::collections::BTreeMap;
 
-use replicamq::host::{AdminHandle, budget};
+use replicamq::host::AdminHandle;
 use serde_json::{Map, Value, json};
 
 use super::beans::{self, Class, DOMAIN};
 use super::failure::Failure;
 use super::name::ObjectName;
 use super::request::Options;
+use super::text::Text;
 use super::{attributes, operations, path};
 
-/// Returns JSON text, in which all beans of a class share one description: as values, they would take gigabytes.
-///
 /// The path is a domain, the properties of a bean, and then a part of its description.
 pub(super) async fn list(
     admin: &AdminHandle,
     path: &[String],
     options: &Options,
-) -> Result<String, Failure> {
+) -> Result<Text, Failure> {
     let depth = options.limit("maxDepth");
     let parse = |text: &str| ObjectName::parse(text).map_err(Failure::invalid);
     match path {
-        [] if depth == 1 => Ok(json!({DOMAIN: 1}).to_string()),
+        [] if depth == 1 => Ok(json!({DOMAIN: 1}).to_string().into()),
         [] => {
             let beans = domain(admin, &parse("*:*")?, depth - 1, options).await?;
-            Ok(format!("{{\"{DOMAIN}\":{beans}}}"))
+            Ok(beans.surrounded(&format!("{{\"{DOMAIN}\":"), "}"))
         }
         [name] => domain(admin, &parse(&format!("{name}:*"))?, depth, options).await,
         [domain, properties, inner @ ..] => {
@@ -37,7 +36,7 @@ pub(super) async fn list(
             let part = part.ok_or_else(|| {
                 Failure::invalid(format!("Illegal path element {}", path::join(inner)))
             })?;
-            Ok(truncate(part, depth).to_string())
+            Ok(truncate(part, depth).to_string().into())
         }
     }
 }
@@ -47,26 +46,21 @@ async fn domain(
     pattern: &ObjectName,
     depth: usize,
     options: &Options,
-) -> Result<String, Failure> {
+) -> Result<Text, Failure> {
     let found = beans::find(admin, pattern).await?;
     let classes: BTreeMap<_, _> = found
         .into_iter()
         .map(|bean| (options.spell(&bean.name), bean.class))
         .collect();
     let mut descriptions = BTreeMap::new();
-    let mut out = String::from("{");
-    for (name, class) in classes {
-        if out.len() > budget::SMALL_RESPONSE_BYTES {
-            budget::reserve_response(usize::MAX).await;
-        }
-        let description = descriptions.entry(class);
-        let description =
-            description.or_insert_with(|| truncate(describe(class), depth - 1).to_string());
-        let properties = json!(name[DOMAIN.len() + 1..]).to_string();
-        let comma = if out.len() > 1 { "," } else { "" };
-        out.extend([comma, &properties, ":", description]);
-    }
-    Ok(out + "}")
+    let count = classes.len();
+    let entries = classes.into_iter().map(move |(name, class)| {
+        let description: &String = descriptions
+            .entry(class)
+            .or_insert_with(|| truncate(describe(class), depth - 1).to_string());
+        (name[DOMAIN.len() + 1..].to_owned(), description.clone())
+    });
+    Ok(Text::object(count, entries))
 }
 
 /// Jolokia writes 1 for each map below `maxDepth`.

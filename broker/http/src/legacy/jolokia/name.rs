@@ -1,6 +1,7 @@
 //! JMX object names and their patterns, such as `org.apache.activemq:type=Broker,brokerName=*`.
 
 use std::fmt;
+use std::sync::Arc;
 
 /// The limits for a name in a request.
 const BYTES_MAX: usize = 16 << 10;
@@ -14,9 +15,9 @@ const ENTITIES: [(&str, &str); 3] = [("?", "&qe;"), ("=", "&amp;"), ("*", "&ast;
 /// `Display` gives the keys in their written order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(in crate::legacy) struct ObjectName {
-    domain: String,
-    /// A quoted value includes its quotes, as in JMX.
-    properties: Vec<(String, String)>,
+    domain: Arc<str>,
+    /// A quoted value includes its quotes, as in JMX. The names of a broker's beans share their first properties.
+    properties: Vec<Arc<(String, String)>>,
     /// The list of properties contains `*`, which stands for any further ones.
     is_open: bool,
 }
@@ -24,7 +25,7 @@ pub(in crate::legacy) struct ObjectName {
 impl ObjectName {
     pub(in crate::legacy) fn new(domain: &str) -> Self {
         Self {
-            domain: domain.to_owned(),
+            domain: domain.into(),
             properties: Vec::new(),
             is_open: false,
         }
@@ -32,7 +33,7 @@ impl ObjectName {
 
     /// Adds a property, whose value is encoded as ActiveMQ does it. Different values can give the same name.
     pub(in crate::legacy) fn with(mut self, key: &str, value: &str) -> Self {
-        self.properties.push((key.to_owned(), encode(value)));
+        self.properties.push((key.to_owned(), encode(value)).into());
         self
     }
 
@@ -73,13 +74,14 @@ impl ObjectName {
             return Err("A key is repeated, or there are too many");
         }
         let (value, rest) = rest.split_at(value_length(rest)?);
-        self.properties.push((key.to_owned(), value.to_owned()));
+        self.properties
+            .push((key.to_owned(), value.to_owned()).into());
         Ok(rest)
     }
 
     pub(super) fn get(&self, key: &str) -> Option<&str> {
-        let property = self.properties.iter().find(|(own, _)| own == key);
-        property.map(|(_, value)| value.as_str())
+        let property = self.properties.iter().find(|own| own.0 == key);
+        property.map(|own| own.1.as_str())
     }
 
     /// The value of a key that has no wildcard, with ActiveMQ's entities decoded.
@@ -91,10 +93,10 @@ impl ObjectName {
     }
 
     pub(in crate::legacy) fn is_pattern(&self) -> bool {
-        let values = self.properties.iter().map(|(_, value)| value);
+        let values = self.properties.iter().map(|own| own.1.as_str());
         self.is_open
             || values
-                .chain([&self.domain])
+                .chain([&*self.domain])
                 .any(|text| text.contains(WILDCARDS))
     }
 
@@ -110,7 +112,7 @@ impl ObjectName {
         };
         (self.is_open || self.properties.len() == known.properties.len() + unknown.len())
             && glob(&self.domain, &known.domain)
-            && self.properties.iter().all(fits)
+            && self.properties.iter().all(|own| fits(own))
     }
 
     /// The name with its keys sorted.
@@ -120,9 +122,9 @@ impl ObjectName {
         self.write(sorted)
     }
 
-    fn write<'a>(&self, properties: impl IntoIterator<Item = &'a (String, String)>) -> String {
+    fn write<'a>(&self, properties: impl IntoIterator<Item = &'a Arc<(String, String)>>) -> String {
         let mut text = format!("{}:", self.domain);
-        for (key, value) in properties {
+        for (key, value) in properties.into_iter().map(Arc::as_ref) {
             text.extend([key, "=", value, ","]);
         }
         if self.is_open {

@@ -2,19 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use replicamq::host::{AdminHandle, budget};
+use replicamq::host::AdminHandle;
 use serde_json::{Map, Value};
 
-use super::Answer;
 use super::attributes::{self, Attribute};
 use super::beans::{self, Bean, Subject};
 use super::facts::{Facts, Need};
 use super::failure::Failure;
 use super::name::ObjectName;
-use super::request::{Options, Wanted};
-
-/// A pattern that yields more values reserves memory for its response.
-const SMALL_VALUES_MAX: usize = 20_000;
+use super::request::{Options, Request, Wanted};
+use super::text::Text;
+use super::{Answer, limited, path};
 
 pub(super) async fn read(
     admin: &AdminHandle,
@@ -22,9 +20,6 @@ pub(super) async fn read(
     wanted: &Wanted,
     options: &Options,
 ) -> Result<Answer, Failure> {
-    if name.is_pattern() {
-        return read_pattern(admin, name, wanted, options).await;
-    }
     let bean = beans::find_one(admin, name).await?;
     let facts = facts(admin, std::slice::from_ref(&bean), wanted).await?;
     let mut values = values(&bean, wanted, &facts);
@@ -47,41 +42,50 @@ pub(super) async fn read(
 }
 
 /// Beans that lack an attribute are answered without it.
-async fn read_pattern(
+pub(super) async fn read_pattern(
     admin: &AdminHandle,
     pattern: &ObjectName,
     wanted: &Wanted,
-    options: &Options,
-) -> Result<Answer, Failure> {
-    let beans = beans::find(admin, pattern).await?;
+    request: &Request,
+) -> Result<Answer<Text>, Failure> {
+    let mut beans = beans::find(admin, pattern).await?;
     if beans.is_empty() {
         let pattern = beans::missing(admin, pattern);
         return Err(Failure::no_bean(format!(
             "No MBean with pattern {pattern} found for reading attributes"
         )));
     }
-    let count: usize = beans
-        .iter()
-        .map(|bean| selected(bean, wanted).count())
-        .sum();
-    if count > SMALL_VALUES_MAX {
-        budget::reserve_response(usize::MAX).await;
-    }
-    let facts = facts(admin, &beans, wanted).await?;
-    let mut all = Map::new();
-    for bean in &beans {
-        let values = values(bean, wanted, &facts);
-        if !values.is_empty() {
-            all.insert(options.spell(&bean.name), values.into());
-        }
-    }
-    if all.is_empty() {
+    beans.retain(|bean| selected(bean, wanted).next().is_some());
+    if beans.is_empty() {
         let names = wanted.names().join(", ");
         return Err(Failure::invalid(format!(
             "No matching attributes [{names}] found on MBeans {pattern}"
         )));
     }
-    Ok(facts.answer(all.into()))
+    let facts = facts(admin, &beans, wanted).await?;
+    let is_truncated = facts.is_truncated();
+    let (options, wanted) = (request.options.clone(), wanted.clone());
+    // Of beans with the same name, the last one is answered.
+    beans.reverse();
+    beans.sort_by_cached_key(|bean| options.spell(&bean.name));
+    beans.dedup_by(|one, other| one.name == other.name);
+    let inner: Vec<_> = request.path.iter().skip(1).cloned().collect();
+    let part = move |bean: &Bean| path::select(values(bean, &wanted, &facts).into(), &inner);
+    let value = if let Some(name) = request.path.first().filter(|name| *name != "*") {
+        let bean = beans.iter().find(|bean| options.spell(&bean.name) == *name);
+        limited(bean.and_then(part).unwrap_or_default(), &options, 0).into()
+    } else {
+        let (count, size) = (beans.len(), options.limit("maxCollectionSize"));
+        let entry = move |bean: Bean| {
+            let value = limited(part(&bean)?, &options, 1);
+            Some((options.spell(&bean.name), value))
+        };
+        Text::object(count, beans.into_iter().filter_map(entry).take(size))
+    };
+    Ok(Answer {
+        value,
+        is_truncated,
+    })
 }
 
 fn selected(bean: &Bean, wanted: &Wanted) -> impl Iterator<Item = &'static Attribute> {

@@ -65,7 +65,7 @@ impl Options {
 }
 
 /// The attributes to read. Only `One` is answered with a bare value.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) enum Wanted {
     All,
     One(String),
