@@ -48,7 +48,7 @@ use tokio::time::timeout;
 
 use crate::base::addresses::Addresses;
 use crate::base::deadline::Deadline;
-use crate::base::inbox::{InboxSender, Retired};
+use crate::base::inbox::{BULK_BYTES, InboxSender, Retired};
 use crate::base::time_slice::TimeSlice;
 use crate::local::{Effects, LocalConnection, next_id};
 use ahead::Ahead;
@@ -69,9 +69,6 @@ use start::{Established, Wire};
 
 /// Room made before each read.
 const READ_BYTES: usize = 16 << 10;
-
-/// A read of this size suggests that more input is waiting.
-const BULK_BYTES: usize = READ_BYTES / 2;
 
 /// Once so much is waiting to be written, it is written before more is encoded.
 const WRITE_BYTES: usize = 64 << 10;

@@ -117,6 +117,17 @@ impl Proposed {
 }
 
 impl Quorum {
+    /// Whether clients that send in bulk should wait, so that the other clients' commits stay fast, and continue while
+    /// the store catches up.
+    #[must_use]
+    pub fn is_congested(&self) -> bool {
+        let (State::Master(master), limits) = (&self.state, &self.config.limits) else {
+            return false;
+        };
+        master.uncommitted.bytes >= limits.pipeline_bytes_max / 8
+            || master.unapplied.bytes >= limits.unapplied_bytes_max / 2
+    }
+
     /// Appends an entry of our epoch and ships it. `None` if we are not master.
     pub(crate) fn append_own(
         &mut self,

@@ -25,6 +25,12 @@ const STALL_MS: u64 = 500;
 /// More commands than this come from a client that does not wait for responses. They are cheaper in a shared turn.
 const DIRECT_COMMANDS_MAX: usize = 4;
 
+/// Input of half a socket read or more suggests that the client has more waiting.
+pub(crate) const BULK_BYTES: usize = 8 << 10;
+
+/// The bulk input that can be ahead of a small request in the inbox.
+const BULK_LANE_BYTES: usize = 1 << 20;
+
 /// Runs and removes a connection's commands, if the node loop is waiting on the calling thread. Returns whether it did.
 pub(crate) type Direct = fn(ConnectionId, &mut Vec<Command>) -> bool;
 
@@ -41,6 +47,8 @@ pub(crate) enum Input {
         connection: ConnectionId,
         commands: Vec<Command>,
         permit: OwnedSemaphorePermit,
+        /// For bulk input. The loop keeps it while the log is congested, which slows down only such clients.
+        lane: Option<OwnedSemaphorePermit>,
     },
     /// It needs a chunk of a body that it is writing.
     Read {
@@ -60,6 +68,7 @@ pub(crate) struct InboxSender {
     /// For frames that wait for the node loop. A frame larger than `bytes_max` takes all of it.
     bytes: Arc<Semaphore>,
     bytes_max: usize,
+    bulk_lane: Arc<Semaphore>,
     /// Reads of chunks do not queue behind sends, so a busy store delays no consumer.
     reads: mpsc::Sender<Input>,
     signals: Arc<Signals>,
@@ -86,6 +95,7 @@ pub(crate) fn inbox() -> (InboxSender, mpsc::Receiver<Input>) {
         inputs,
         bytes: Arc::new(Semaphore::new(bytes_max)),
         bytes_max,
+        bulk_lane: Arc::new(Semaphore::new(BULK_LANE_BYTES)),
         signals: Arc::default(),
         direct: |_, _| false,
     };
@@ -159,15 +169,21 @@ impl InboxSender {
         commands: Vec<Command>,
         bytes: usize,
     ) -> Result<(), Retired> {
-        let bytes = u32::try_from(bytes.min(self.bytes_max)).expect("the limit fits");
-        let permit = Arc::clone(&self.bytes)
-            .acquire_many_owned(bytes)
-            .await
-            .map_err(|_| Retired)?;
+        let take = |of: &Arc<Semaphore>, bytes_max: usize| {
+            let bytes = u32::try_from(bytes.min(bytes_max)).expect("the limit fits");
+            Arc::clone(of).acquire_many_owned(bytes)
+        };
+        let mut lane = None;
+        if bytes >= BULK_BYTES {
+            let taken = take(&self.bulk_lane, BULK_LANE_BYTES).await;
+            lane = Some(taken.map_err(|_| Retired)?);
+        }
+        let permit = take(&self.bytes, self.bytes_max).await;
         self.send(Input::Commands {
             connection,
             commands,
-            permit,
+            permit: permit.map_err(|_| Retired)?,
+            lane,
         })
         .await
     }
@@ -194,6 +210,21 @@ impl InboxSender {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn small_input_overtakes_bulk_input_while_the_lane_is_held() {
+        let (sender, mut inputs) = inbox();
+        let submit = |id, bytes| sender.commands(ConnectionId(id), vec![], bytes);
+        submit(1, BULK_LANE_BYTES).await.unwrap();
+        let Some(Input::Commands { lane, .. }) = inputs.recv().await else {
+            panic!("no commands arrived");
+        };
+        let mut bulk = std::pin::pin!(submit(2, BULK_BYTES));
+        assert!(futures::poll!(&mut bulk).is_pending());
+        assert!(futures::poll!(std::pin::pin!(submit(3, BULK_BYTES - 1))).is_ready());
+        drop(lane);
+        assert!(futures::poll!(bulk).is_ready());
+    }
 
     #[tokio::test]
     async fn a_background_close_waits_for_a_full_queue() {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use replicamq_core::{ConnectionId, Effect};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::task::JoinError;
 
 use crate::base::inbox::{Input, Signals, inbox};
@@ -36,6 +36,8 @@ pub(crate) struct Clients {
     dirty: Vec<ConnectionId>,
     /// The same of those whose first one is an answer: they come first.
     answered: Vec<ConnectionId>,
+    /// See [`Input::Commands`].
+    pub(super) held_lanes: Vec<OwnedSemaphorePermit>,
     moderation: Arc<Moderation>,
 }
 
@@ -83,6 +85,7 @@ impl Clients {
             outboxes: BTreeMap::new(),
             dirty: Vec::new(),
             answered: Vec::new(),
+            held_lanes: Vec::new(),
             moderation,
         }
     }
@@ -112,11 +115,13 @@ impl Clients {
             direct::execute,
         );
         let places = self.places.clone();
-        let mut ports = Vec::new();
+        let (mut ports, mut opened) = (Vec::new(), Vec::new());
         for port in reserved {
-            let (language, address) = (port.language(), port.endpoint());
-            let proxies = port.proxies();
+            opened.push((port.language(), port.endpoint(), port.proxies()));
             ports.push(port.open(places.clone(), sender.clone())?);
+        }
+        // Scripts take any of these lines as the sign that all ports accept connections.
+        for (language, address, proxies) in opened {
             tracing::info!(%address, proxies, "listening for {language} clients");
         }
         self.connectors.open(&sender);

@@ -413,6 +413,9 @@ impl Engine {
     async fn carry_out(&mut self) -> anyhow::Result<()> {
         self.tell_lease();
         self.clients.signal(clock::monotonic_ms());
+        if !self.node.quorum().is_congested() {
+            self.clients.held_lanes.clear();
+        }
         let mut effects = std::mem::take(&mut self.effects);
         for effect in effects.drain(..) {
             match effect {

@@ -147,6 +147,19 @@ fn producers_wait_for_a_store_that_is_far_behind() {
     assert_eq!(count, limits().unapplied_entries_max);
 }
 
+#[test]
+fn a_store_that_falls_behind_congests_the_log_well_before_all_producers_wait() {
+    let mut node = alone(limits());
+    let (mut last, mut congested) = (1, 0);
+    while node.accepts() {
+        congested += u64::from(node.is_congested());
+        last = commit(&mut node, 1_000).0;
+    }
+    assert!((last / 3..last * 2 / 3).contains(&congested), "{congested}");
+    applied(&mut node, last);
+    assert!(!node.is_congested());
+}
+
 /// Large ones were pushed out of memory before they were handed over.
 #[test]
 fn large_entries_are_handed_over_before_they_must_be_read_again() {

@@ -33,8 +33,10 @@ impl Engine {
                 connection,
                 commands,
                 permit,
+                lane,
             } => {
                 drop(permit);
+                self.clients.held_lanes.extend(lane);
                 self.on_commands(connection, commands.into_iter(), now);
             }
         }

@@ -90,7 +90,10 @@ pub(in crate::run) fn execute(connection: ConnectionId, commands: &mut Vec<Comma
             return false;
         };
         let (engine, now) = (&mut *loan.engine, now());
-        if !engine.clients.is_next(connection) || !engine.node.accepts_commands(now) {
+        if !engine.clients.is_next(connection)
+            || !engine.node.accepts_commands(now)
+            || engine.node.quorum().is_congested()
+        {
             return false;
         }
         let needs_turn = uncontained(|| engine.execute(connection, commands, now));
