@@ -237,6 +237,14 @@ groups:
           summary: "The disk of {{ $labels.instance }} syncs slowly."
           description: "Check the disk's health and its other users."
 
+      - alert: ReplicaMQNodeThreadBusy
+        expr: rate(replicamq_node_thread_busy_seconds_total[5m]) > 0.75
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The node's thread of {{ $labels.instance }} is busy {{ $value | humanizePercentage }} of the time."
+          description: "Near 100%, all clients slow down. Find the busiest clients with `replicamq connection list`. docs/limits.md explains the remedies under CPU cores."
+
       - alert: ReplicaMQCertificateExpiring
         expr: replicamq_certificate_expiry_timestamp_seconds - time() < 14 * 86400 >= 2 * 86400
         for: 5m

@@ -314,6 +314,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'replicamq_node_thread_busy_seconds_total{job="replicamq", instance="a"}', values: 0+54x20}
+      - {series: 'replicamq_node_thread_busy_seconds_total{job="replicamq", instance="b"}', values: 0+42x20}
+    alert_rule_test:
+      - {alertname: ReplicaMQNodeThreadBusy, eval_time: 5m}
+      - alertname: ReplicaMQNodeThreadBusy
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: replicamq, instance: a, severity: warning}
+            exp_annotations:
+              summary: "The node's thread of a is busy 90% of the time."
+              description: "Near 100%, all clients slow down. Find the busiest clients with `replicamq connection list`. docs/limits.md explains the remedies under CPU cores."
+
+  - interval: 1m
+    input_series:
       - {series: 'replicamq_network_failing_addresses{job="replicamq", instance="a"}', values: 0x9 1x20}
       - {series: 'replicamq_network_stalled_messages{job="replicamq", instance="a"}', values: 0x9 40x20}
     alert_rule_test:

@@ -3,6 +3,7 @@
 import json
 import re
 import time
+from contextlib import closing
 
 import pytest
 
@@ -77,6 +78,21 @@ def test_destinations_beyond_the_limit_are_summed_and_temporary_ones_have_no_ser
     assert series(node, "fsync_duration_seconds_count")[""] >= 11
     assert series(node, "fsync_duration_seconds_sum")[""] > 0
     client.close()
+
+
+def test_the_busy_time_of_the_nodes_thread_grows_with_work_and_not_with_the_clock(start_broker):
+    started = time.monotonic()
+    node = start_broker()
+
+    def busy():
+        return series(node, "node_thread_busy_seconds_total")[""]
+
+    before = until("the thread is sampled", busy)
+    with closing(Client(node.address("stomp"))) as client:
+        for _ in range(100):
+            client.send("/queue/work", "x")
+    until("the work is counted", lambda: busy() > before)
+    until("waiting is not counted", lambda: busy() < (time.monotonic() - started) / 2)
 
 
 def test_the_largest_backlogs_and_the_last_backup_have_series(start_broker, tmp_path):

@@ -15,10 +15,21 @@ const KINDS: [&str; 2] = ["queue", "topic"];
 #[derive(Debug, Default)]
 pub(super) struct Labels {
     epoch: u64,
-    /// The destinations of the last scrape, sorted by kind and name, and whether each had its own series.
-    previous: Vec<(DestinationStatus, bool)>,
+    /// The destinations of the last scrape, sorted by kind and name.
+    previous: Vec<Scraped>,
     /// For each kind, once it has had a destination without its own series. The counters never decrease.
     others: [Option<DestinationStatus>; KINDS.len()],
+}
+
+/// Enqueued, dequeued, expired and dropped messages.
+type Counters = [u64; 4];
+
+#[derive(Debug)]
+struct Scraped {
+    kind: String,
+    name: String,
+    counters: Counters,
+    is_labelled: bool,
 }
 
 impl Labels {
@@ -35,32 +46,36 @@ impl Labels {
                 ..Self::default()
             };
         }
-        let previous = std::mem::take(&mut self.previous);
-        let mut earlier = previous.iter().peekable();
+        let mut earlier = std::mem::take(&mut self.previous).into_iter().peekable();
         let mut rows = Vec::with_capacity(all.len());
-        for one in all {
-            while earlier.next_if(|(old, _)| key(old) < key(&one)).is_some() {}
-            let before = earlier.next_if(|(old, _)| key(old) == key(&one));
+        for now in &all {
+            let order = |old: &Scraped| (&*old.kind, &*old.name).cmp(&key(now));
+            while earlier.next_if(|old| order(old).is_lt()).is_some() {}
+            let before = earlier.next_if(|old| order(old).is_eq());
+            let (before, is_labelled) = before.map(|old| (old.counters, old.is_labelled)).unzip();
             rows.push(Row {
-                is_labelled: before.is_some_and(|(_, is_labelled)| *is_labelled),
-                before: before.map(|(old, _)| old),
-                now: one,
+                now,
+                before: before.unwrap_or_default(),
+                is_labelled: is_labelled == Some(true),
             });
         }
+        drop(earlier);
         assign(&mut rows, limit);
         self.sum_others(&rows);
-        let labelled = rows
-            .iter()
-            .filter(|row| row.is_labelled)
-            .map(|row| &row.now);
+        let labelled = rows.iter().filter(|row| row.is_labelled).map(|row| row.now);
         let shown = labelled
             .chain(self.others.iter().flatten())
             .cloned()
             .collect();
-        self.previous = rows
-            .into_iter()
-            .map(|row| (row.now, row.is_labelled))
-            .collect();
+        let flags: Vec<_> = rows.into_iter().map(|row| row.is_labelled).collect();
+        let scraped = |(one, is_labelled): (DestinationStatus, bool)| Scraped {
+            counters: counters(&one),
+            kind: one.kind,
+            name: one.name,
+            is_labelled,
+        };
+        self.previous
+            .extend(all.into_iter().zip(flags).map(scraped));
         shown
     }
 
@@ -89,22 +104,24 @@ impl Labels {
     }
 }
 
+fn counters(one: &DestinationStatus) -> Counters {
+    [one.enqueued, one.dequeued, one.expired, one.dropped]
+}
+
 struct Row<'a> {
-    now: DestinationStatus,
-    before: Option<&'a DestinationStatus>,
+    now: &'a DestinationStatus,
+    before: Counters,
     is_labelled: bool,
 }
 
 impl Row<'_> {
     fn add_to(&self, sum: &mut DestinationStatus) {
-        let now = &self.now;
-        let growth = |counter: fn(&DestinationStatus) -> u64| {
-            increase(self.before.map_or(0, counter), counter(now))
-        };
-        sum.enqueued += growth(|one| one.enqueued);
-        sum.dequeued += growth(|one| one.dequeued);
-        sum.expired += growth(|one| one.expired);
-        sum.dropped += growth(|one| one.dropped);
+        let now = self.now;
+        let growth = |index: usize| increase(self.before[index], counters(now)[index]);
+        sum.enqueued += growth(0);
+        sum.dequeued += growth(1);
+        sum.expired += growth(2);
+        sum.dropped += growth(3);
         sum.depth += now.depth;
         sum.bytes += now.bytes;
         sum.in_flight += now.in_flight;

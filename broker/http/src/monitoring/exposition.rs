@@ -53,6 +53,7 @@ const PROCESS: &[Column<NodeMetrics>] = &[
     ("ready", Gauge, "Whether the node is in sync, in a cluster that has a master.", |node| flag(node.health.is_ready)),
     ("master", Gauge, "Whether the node serves clients.", |node| flag(node.health.is_master)),
     ("last_backup_timestamp_seconds", Gauge, "When this process last served a complete backup, since the Unix epoch; 0 means never.", |node| Milliseconds(node.last_backup_ms)),
+    ("node_thread_busy_seconds", Counter, "The time in which the node's thread had work. At a rate of 1, the node is at its limit.", |node| Milliseconds(node.thread_busy_ms)),
     ("elections", Counter, "Elections that the node has seen end.", |node| Count(node.elections)),
     ("quota_throttled_messages", Counter, "Sends that waited for the rate of a quota.", |node| Count(node.quotas.throttled_messages)),
     ("quota_cut_off_connections", Counter, "Throttled clients that left before all their input was read.", |node| Count(node.quotas.cut_off)),

@@ -35,13 +35,9 @@ pub(super) use self::durable::purge_target;
 pub(super) use self::history::history_audit;
 pub(super) use self::message::BodyStream;
 pub(super) use self::mqtt::retained_name;
-use super::query::PAGE_MAX as TURN_ENTRIES_MAX;
+pub(super) use super::query::paging::page_size;
+use super::query::paging::{PAGE_DEFAULT, Page, TURN_ENTRIES_MAX};
 use super::{AdminError, AdminHandle};
-
-const PAGE_DEFAULT: usize = 100;
-
-/// Lists of objects that the master has in memory may be fetched whole.
-const LIST_PAGE_MAX: usize = 1_000_000;
 
 /// The page size of lists that are read from the store.
 const STORED_PAGE_MAX: usize = 1_000;
@@ -168,20 +164,13 @@ fn parse_cursor<const N: usize>(text: &str) -> Result<[u64; N], AdminError> {
     Ok(numbers)
 }
 
-pub(super) fn page_size(limit: u32, most: usize) -> usize {
-    match limit {
-        0 => PAGE_DEFAULT,
-        limit => most.min(limit as usize),
-    }
-}
-
 /// One page of a list, and the length of the list.
 fn page<T>(all: Vec<T>, offset: u64, limit: u32) -> (Vec<T>, u64) {
-    let total = all.len() as u64;
-    let rest = all
-        .into_iter()
-        .skip(offset.try_into().unwrap_or(usize::MAX));
-    (rest.take(page_size(limit, LIST_PAGE_MAX)).collect(), total)
+    let mut page = Page::new(offset, limit);
+    for one in all {
+        page.add(|| one);
+    }
+    (page.entries, page.total)
 }
 
 /// Tests whether one of some texts contains `search`, ignoring case.

@@ -58,6 +58,8 @@ pub(crate) struct Monitor {
     pub(crate) quotas: QuotaCounters,
     /// When the last backup that this process sent completely was taken; 0 if there was none.
     pub(super) last_backup_ms: AtomicU64,
+    /// The time in which the node's thread had work.
+    pub(super) thread_busy_ms: AtomicU64,
     /// Read at the first scrape.
     certificates: OnceCell<Expiries>,
     vitals: Mutex<Vitals>,
@@ -79,6 +81,7 @@ impl Monitor {
             admin_denials: AtomicU64::new(0),
             quotas: QuotaCounters::default(),
             last_backup_ms: AtomicU64::new(0),
+            thread_busy_ms: AtomicU64::new(0),
             certificates: OnceCell::new(),
             vitals: Mutex::new(Vitals::new(clock::monotonic_ms())),
             elections: Mutex::default(),

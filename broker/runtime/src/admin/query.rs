@@ -1,16 +1,17 @@
 //! The read-only queries: the status of the cluster, and pages of destinations and durable subscriptions.
 
+pub(super) mod paging;
+
 use futures::future::BoxFuture;
 use replicamq_core::{DestinationStatus, DurableStatus};
 use replicamq_proto::admin::v1 as wire;
 
+use self::paging::TURN_ENTRIES_MAX;
+pub(super) use self::paging::all_pages;
 use super::calls::rpc;
 use super::forward::{forward, no_answer};
 use super::monitor::Elections;
 use super::{AdminError, AdminHandle, Answer, Asked};
-
-/// The most entries that the node loop lists in one turn.
-pub(super) const PAGE_MAX: usize = 500;
 
 impl AdminHandle {
     /// Answers on any node. If the master cannot be asked, the reason is in `incomplete`.
@@ -143,26 +144,8 @@ impl AdminHandle {
 
 fn page_size(limit: u32) -> usize {
     match limit {
-        0 => PAGE_MAX,
-        limit => PAGE_MAX.min(limit as usize),
-    }
-}
-
-/// Reads page by page, so that the node loop does other work in between.
-pub(super) async fn all_pages<T: Clone, F>(
-    page_after: impl Fn(Option<T>) -> F,
-) -> Result<Vec<T>, AdminError>
-where
-    F: Future<Output = Result<Vec<T>, AdminError>>,
-{
-    let mut all = Vec::new();
-    loop {
-        let page = page_after(all.last().cloned()).await?;
-        let is_last = page.len() < PAGE_MAX;
-        all.extend(page);
-        if is_last {
-            return Ok(all);
-        }
+        0 => TURN_ENTRIES_MAX,
+        limit => TURN_ENTRIES_MAX.min(limit as usize),
     }
 }
 

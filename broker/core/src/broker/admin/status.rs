@@ -110,7 +110,8 @@ impl Broker {
     }
 
     /// The same from behind one of them on, so many at most.
-    pub(crate) fn destinations_after(
+    #[must_use]
+    pub fn destinations_after(
         &self,
         last: Option<&DestinationStatus>,
         most: usize,

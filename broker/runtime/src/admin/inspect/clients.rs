@@ -5,8 +5,9 @@ use replicamq_core::admin::{ConnectionStatus, ConsumerFilter, ConsumerStatus, Re
 use replicamq_core::{ConnectionId, DurableStatus, Peer};
 use replicamq_proto::admin::v1 as wire;
 
-use super::{TURN_ENTRIES_MAX, affected, answer, count, destination, page, required, searcher};
-use crate::admin::query::{all_pages, durable_cursor};
+use super::{TURN_ENTRIES_MAX, affected, answer, count, destination, required, searcher};
+use crate::admin::query::durable_cursor;
+use crate::admin::query::paging::{Page, visit_pages};
 use crate::admin::{AdminError, AdminHandle, convert};
 
 impl AdminHandle {
@@ -15,24 +16,29 @@ impl AdminHandle {
         request: &wire::ListConnectionsRequest,
     ) -> Result<wire::ListConnectionsResponse, AdminError> {
         let epoch = self.query(|broker| Ok(broker.epoch())).await?;
-        let all = all_pages(|last: Option<ConnectionStatus>| {
+        let after = |last: Option<ConnectionStatus>| {
             let last = last.map(|last| last.id);
             self.query(move |broker| Ok(broker.connections_after(last, TURN_ENTRIES_MAX)))
-        });
+        };
         let is_found = searcher(&request.search);
         let (throttled, unwritten) = self
             .on_master(|it| Ok((it.rates().throttled(), it.unwritten())))
             .await?;
-        let all = all.await?.into_iter().map(|it| wire::ConnectionStatus {
-            is_throttled: throttled.contains(&it.id),
-            unwritten: unwritten.get(&it.id).copied().map_or(0, count),
-            ..connection(it)
-        });
-        let found = all.filter(|one| is_found(&[&one.client_id, &one.user, &one.address]));
-        let (connections, total) = page(found.collect(), request.offset, request.limit);
+        let mut page = Page::new(request.offset, request.limit);
+        let visit = |it: ConnectionStatus| {
+            let one = wire::ConnectionStatus {
+                is_throttled: throttled.contains(&it.id),
+                unwritten: unwritten.get(&it.id).copied().map_or(0, count),
+                ..connection(it)
+            };
+            if is_found(&[&one.client_id, &one.user, &one.address]) {
+                page.add(|| one);
+            }
+        };
+        visit_pages(after, visit).await?;
         Ok(wire::ListConnectionsResponse {
-            connections,
-            total,
+            connections: page.entries,
+            total: page.total,
             epoch,
         })
     }
@@ -62,21 +68,22 @@ impl AdminHandle {
             destination: named.transpose()?,
             connection: (request.connection != 0).then_some(ConnectionId(request.connection)),
         };
-        let (mut all, mut last) = (Vec::new(), None);
+        let (mut page, mut last) = (Page::new(request.offset, request.limit), None);
         loop {
             let filter = filter.clone();
             let next = self.query(move |broker| {
                 Ok(broker.consumers_after(&filter, last, TURN_ENTRIES_MAX)?)
             });
             let next = next.await?;
-            all.extend(next.consumers);
+            for one in next.consumers {
+                page.add(|| consumer(one));
+            }
             last = next.last;
             if last.is_none() {
                 break;
             }
         }
-        let (shown, total) = page(all, request.offset, request.limit);
-        let consumers = shown.into_iter().map(consumer).collect();
+        let (consumers, total) = (page.entries, page.total);
         Ok(wire::ListConsumersResponse { consumers, total })
     }
 
@@ -84,13 +91,18 @@ impl AdminHandle {
         &self,
         request: &wire::ListDurablesRequest,
     ) -> Result<wire::ListDurablesResponse, AdminError> {
-        let mut all = all_pages(|last: Option<wire::DurableStatus>| {
+        let after = |last: Option<wire::DurableStatus>| {
             self.durables_after(last.as_ref().map(durable_cursor), TURN_ENTRIES_MAX)
-        })
-        .await?;
+        };
         let is_found = searcher(&request.search);
-        all.retain(|one| is_found(&[&one.client_id, &one.name, &one.topics]));
-        let (durables, total) = page(all, request.offset, request.limit);
+        let mut page = Page::new(request.offset, request.limit);
+        let visit = |one: wire::DurableStatus| {
+            if is_found(&[&one.client_id, &one.name, &one.topics]) {
+                page.add(|| one);
+            }
+        };
+        visit_pages(after, visit).await?;
+        let (durables, total) = (page.entries, page.total);
         Ok(wire::ListDurablesResponse { durables, total })
     }
 

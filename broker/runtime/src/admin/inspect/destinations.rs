@@ -7,10 +7,9 @@ use replicamq_core::{DestinationDetails, DestinationKind, DestinationStatus};
 use replicamq_proto::admin::v1 as wire;
 use replicamq_transport::clock;
 
-use super::{
-    TURN_ENTRIES_MAX, count, destination, effective, history, kind, page, searcher, stalls,
-};
-use crate::admin::query::{all_pages, destination_cursor};
+use super::{TURN_ENTRIES_MAX, count, destination, effective, history, kind, searcher, stalls};
+use crate::admin::query::destination_cursor;
+use crate::admin::query::paging::{SortedPage, visit_pages};
 use crate::admin::{AdminError, AdminHandle, convert};
 
 /// Reads of oldest messages that one call has under way.
@@ -43,28 +42,7 @@ impl AdminHandle {
             kind(&request.kind)?;
         }
         let key = sort_key(&request.sort)?;
-        let mut all = all_pages(|last: Option<Listed>| async move {
-            let last = last
-                .map(|(last, _)| destination_cursor(&last))
-                .transpose()?;
-            self.listed_after(last, TURN_ENTRIES_MAX).await
-        })
-        .await?;
-        let is_found = searcher(&request.search);
-        all.retain(|(one, _)| {
-            let is_of_kind = match request.kind.as_str() {
-                "" => true,
-                DEAD_LETTER_QUEUE => one.is_dead_letter_queue,
-                STUCK_QUEUE => one.stuck_ms >= STUCK_MS,
-                kind => one.kind == kind,
-            };
-            is_of_kind && is_found(&[&one.name])
-        });
-        if request.sort == "oldest_age_ms" || request.kind == STUCK_QUEUE {
-            self.read_ages(&mut all, AGES_TIMEOUT).await;
-        }
-        all.retain(|(one, _)| request.kind != STUCK_QUEUE || one.stuck_ms > 0);
-        all.sort_by(|(a, _), (b, _)| {
+        let order = |(a, _): &Listed, (b, _): &Listed| {
             let by_name = a.name.cmp(&b.name);
             let order = key.map_or(by_name, |key| key(a).cmp(&key(b)));
             let order = if request.descending {
@@ -73,13 +51,42 @@ impl AdminHandle {
                 order
             };
             order.then(by_name)
-        });
-        let (mut shown, total) = page(all, request.offset, request.limit);
-        self.read_ages(&mut shown, AGES_TIMEOUT).await;
-        let destinations = shown.into_iter().map(|(one, _)| one).collect();
+        };
+        let after = |last: Option<Listed>| async move {
+            let last = last
+                .map(|(last, _)| destination_cursor(&last))
+                .transpose()?;
+            self.listed_after(last, TURN_ENTRIES_MAX).await
+        };
+        let is_found = searcher(&request.search);
+        let needs_ages = request.sort == "oldest_age_ms" || request.kind == STUCK_QUEUE;
+        let mut page = SortedPage::new(request.offset, request.limit, order);
+        let mut without_ages = Vec::new();
+        let visit = |listed: Listed| {
+            let one = &listed.0;
+            let is_of_kind = match request.kind.as_str() {
+                "" => true,
+                DEAD_LETTER_QUEUE => one.is_dead_letter_queue,
+                STUCK_QUEUE => one.stuck_ms >= STUCK_MS,
+                kind => one.kind == kind,
+            };
+            match is_of_kind && is_found(&[&one.name]) {
+                true if needs_ages => without_ages.push(listed),
+                true => page.add(listed),
+                false => {}
+            }
+        };
+        visit_pages(after, visit).await?;
+        self.read_ages(&mut without_ages, AGES_TIMEOUT).await;
+        without_ages.retain(|(one, _)| request.kind != STUCK_QUEUE || one.stuck_ms > 0);
+        for listed in without_ages {
+            page.add(listed);
+        }
+        let mut page = page.finish();
+        self.read_ages(&mut page.entries, AGES_TIMEOUT).await;
         Ok(wire::ListDestinationsResponse {
-            destinations,
-            total,
+            destinations: page.entries.into_iter().map(|(one, _)| one).collect(),
+            total: page.total,
         })
     }
 

@@ -8,8 +8,8 @@ use replicamq_proto::admin::v1 as wire;
 use super::browse::{Scan, Scanned};
 use super::destinations::listed;
 use super::durable::Backlog;
-use super::{TURN_ENTRIES_MAX, kind, page, searcher};
-use crate::admin::query::all_pages;
+use super::{TURN_ENTRIES_MAX, kind, searcher};
+use crate::admin::query::paging::{Page, visit_pages};
 use crate::admin::{AdminError, AdminHandle};
 
 impl AdminHandle {
@@ -43,23 +43,23 @@ impl AdminHandle {
         &self,
         request: &wire::ListManagedRequest,
     ) -> Result<wire::ListDestinationsResponse, AdminError> {
-        let mut all = all_pages(|last: Option<DestinationDetails>| async move {
+        let after = |last: Option<DestinationDetails>| async move {
             let last = last.map(|one| one.status.name).unwrap_or_default();
             let last = managed_name(&request.kind, &last)?;
             self.query(move |broker| Ok(broker.managed_destinations_after(&last, TURN_ENTRIES_MAX)))
                 .await
-        })
-        .await?;
+        };
         let is_found = searcher(&request.search);
-        all.retain(|one| is_found(&[&one.status.name]));
-        let (shown, total) = page(all, request.offset, request.limit);
-        let destinations = shown
-            .into_iter()
-            .map(|one| status(one, &request.kind))
-            .collect();
+        let mut page = Page::new(request.offset, request.limit);
+        let visit = |one: DestinationDetails| {
+            if is_found(&[&one.status.name]) {
+                page.add(|| status(one, &request.kind));
+            }
+        };
+        visit_pages(after, visit).await?;
         Ok(wire::ListDestinationsResponse {
-            destinations,
-            total,
+            destinations: page.entries,
+            total: page.total,
         })
     }
 
@@ -67,12 +67,13 @@ impl AdminHandle {
         &self,
         request: &wire::ListProducersRequest,
     ) -> Result<wire::ListProducersResponse, AdminError> {
-        let all = all_pages(|last: Option<ProducerStatus>| {
+        let after = |last: Option<ProducerStatus>| {
             let last = last.map(|last| last.connection);
             self.query(move |broker| Ok(broker.producers_after(last, TURN_ENTRIES_MAX)))
-        });
-        let (shown, total) = page(all.await?, request.offset, request.limit);
-        let producers = shown.into_iter().map(producer).collect();
+        };
+        let mut page = Page::new(request.offset, request.limit);
+        visit_pages(after, |one| page.add(|| producer(one))).await?;
+        let (producers, total) = (page.entries, page.total);
         Ok(wire::ListProducersResponse { producers, total })
     }
 

@@ -6,41 +6,11 @@ use replicamq_proto::admin::v1 as wire;
 use replicamq_proto::store::v1::Message;
 use replicamq_protocols::local::{Preview, mqtt_names};
 
-use super::{LIST_PAGE_MAX, TURN_ENTRIES_MAX, browse, page_size, required, searcher};
+use super::{TURN_ENTRIES_MAX, browse, required, searcher};
+use crate::admin::query::paging::Page;
 use crate::admin::{AdminError, AdminHandle, Role};
 
 const PREVIEW_BYTES: usize = 256;
-
-/// One page of a list that is read in turns, without holding the rest.
-struct Page<T> {
-    offset: u64,
-    size: usize,
-    entries: Vec<T>,
-    /// The matches so far, on all pages.
-    total: u64,
-}
-
-impl<T> Page<T> {
-    fn new(offset: u64, limit: u32) -> Self {
-        Self {
-            offset,
-            size: page_size(limit, LIST_PAGE_MAX),
-            entries: Vec::new(),
-            total: 0,
-        }
-    }
-
-    fn add(&mut self, entry: impl FnOnce() -> T) {
-        if self.total >= self.offset && !self.is_full() {
-            self.entries.push(entry());
-        }
-        self.total += 1;
-    }
-
-    fn is_full(&self) -> bool {
-        self.entries.len() == self.size
-    }
-}
 
 /// The bytes of retained messages that one query copies.
 const TURN_BYTES_MAX: usize = 4 << 20;

@@ -22,6 +22,22 @@ const UNWANTED_MS: u64 = INTERVAL_MS * SAMPLES_MAX as u64;
 /// A destination's kind and name.
 pub(super) type Key = (String, String);
 
+/// The part of a destination's status that its chart needs.
+#[derive(Debug)]
+pub(super) struct Counters {
+    pub(super) kind: &'static str,
+    pub(super) name: Box<str>,
+    pub(super) depth: u64,
+    pub(super) enqueued: u64,
+    pub(super) dequeued: u64,
+}
+
+impl Counters {
+    fn key(&self) -> Key {
+        (self.kind.to_owned(), self.name.to_string())
+    }
+}
+
 /// The master's counters at one moment.
 #[derive(Debug)]
 pub(super) struct Reading {
@@ -29,19 +45,19 @@ pub(super) struct Reading {
     pub(super) taken_ms: u64,
     pub(super) totals: wire::BrokerTotals,
     /// Sorted by kind and name.
-    pub(super) destinations: std::sync::Arc<[wire::DestinationStatus]>,
+    pub(super) destinations: std::sync::Arc<[Counters]>,
 }
 
 impl Reading {
-    fn find(&self, kind: &str, name: &str) -> Option<&wire::DestinationStatus> {
-        let order = |one: &wire::DestinationStatus| (&*one.kind, &*one.name).cmp(&(kind, name));
+    fn find(&self, kind: &str, name: &str) -> Option<&Counters> {
+        let order = |one: &Counters| (one.kind, &*one.name).cmp(&(kind, name));
         let index = self.destinations.binary_search_by(order).ok()?;
         Some(&self.destinations[index])
     }
 
     /// The messages that were enqueued and dequeued since this reading.
-    fn traffic(&self, later: &wire::DestinationStatus) -> (u64, u64) {
-        let before = self.find(&later.kind, &later.name);
+    fn traffic(&self, later: &Counters) -> (u64, u64) {
+        let before = self.find(later.kind, &later.name);
         let (enqueued, dequeued) = before.map_or((0, 0), |one| (one.enqueued, one.dequeued));
         (
             increase(enqueued, later.enqueued),
@@ -148,8 +164,7 @@ impl Charts {
         for one in after.destinations.iter().filter(|_| traffic != (0, 0)) {
             let own = before.traffic(one);
             if own != (0, 0) {
-                self.latest
-                    .insert((one.kind.clone(), one.name.clone()), sample(one.depth, own));
+                self.latest.insert(one.key(), sample(one.depth, own));
             }
         }
         let busiest = top(after, |one| {
@@ -210,13 +225,12 @@ impl Charts {
 }
 
 /// The destinations with the highest scores above zero.
-fn top(reading: &Reading, score: impl Fn(&wire::DestinationStatus) -> u64) -> Vec<Key> {
+fn top(reading: &Reading, score: impl Fn(&Counters) -> u64) -> Vec<Key> {
     let scored = reading.destinations.iter().map(|one| (score(one), one));
     let mut scored: Vec<_> = scored.filter(|(score, _)| *score > 0).collect();
     scored.sort_by_key(|(score, _)| Reverse(*score));
     let best = scored.into_iter().take(BUSIEST);
-    best.map(|(_, one)| (one.kind.clone(), one.name.clone()))
-        .collect()
+    best.map(|(_, one)| one.key()).collect()
 }
 
 #[cfg(test)]
@@ -225,11 +239,12 @@ mod tests {
 
     /// Each queue has a name and a count of enqueued messages.
     fn reading(taken_ms: u64, queues: &[(&str, u64)]) -> Reading {
-        let queue = |(name, enqueued): &(&str, u64)| wire::DestinationStatus {
-            kind: "queue".to_owned(),
-            name: (*name).to_owned(),
+        let queue = |(name, enqueued): &(&str, u64)| Counters {
+            kind: "queue",
+            name: (*name).into(),
+            depth: 0,
             enqueued: *enqueued,
-            ..Default::default()
+            dequeued: 0,
         };
         Reading {
             taken_ms,

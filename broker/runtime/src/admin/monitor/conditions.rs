@@ -1,10 +1,12 @@
 //! Faults that a node detects in itself. The status of every node lists them as problems.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use replicamq_cluster::Membership;
 use replicamq_proto::admin::v1 as wire;
+use replicamq_storage::milliseconds;
 use replicamq_transport::clock;
 
 use super::problems::{CRITICAL, INFO, WARNING};
@@ -191,10 +193,15 @@ impl Conditions {
 }
 
 impl AdminHandle {
-    /// Checks the conditions that the node loop does not see. Never returns.
+    /// Checks the conditions that the node loop does not see, and samples the load of the node's thread, on which it
+    /// must run. Never returns.
     pub(crate) async fn watch_conditions(self) {
+        let thread = tokio::runtime::Handle::current().metrics();
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
+            let busy_ms = milliseconds(thread.worker_total_busy_duration(0));
+            let published = &self.monitor().thread_busy_ms;
+            published.store(busy_ms, Ordering::Relaxed);
             self.check_capacity();
             self.check_certificates(&self.certificate_expiries().await.unwrap_or_default());
         }

@@ -4,15 +4,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use replicamq_core::DestinationStatus;
 use replicamq_proto::admin::v1 as wire;
 use replicamq_transport::clock;
 use tokio::time::MissedTickBehavior;
 use tonic::Code;
 
-use super::charts::{CHARTS_MAX, INTERVAL_MS, Key, Reading};
+use super::charts::{CHARTS_MAX, Counters, INTERVAL_MS, Key, Reading};
 use crate::admin::calls::rpc::CopyHistory;
 use crate::admin::dispatch::Call;
 use crate::admin::forward;
+use crate::admin::query::paging::{TURN_ENTRIES_MAX, visit_pages};
 use crate::admin::{AdminError, AdminHandle};
 
 /// The pause after the master has refused a copy, which it may log each time.
@@ -93,7 +95,7 @@ impl AdminHandle {
             |of: &wire::BrokerTotals| [of.enqueued, of.dequeued, of.depth, of.queues, of.topics];
         let destinations = match &previous {
             Some(idle) if counts(&idle.totals) == counts(&totals) => Arc::clone(&idle.destinations),
-            _ => self.all_destinations(true).await?.into(),
+            _ => self.read_counters().await?.into(),
         };
         let reading = Reading {
             taken_ms,
@@ -104,6 +106,24 @@ impl AdminHandle {
             self.monitor().charts().record(previous, &reading, time_ms);
         }
         Ok(reading)
+    }
+
+    async fn read_counters(&self) -> Result<Vec<Counters>, AdminError> {
+        let after = |last: Option<DestinationStatus>| {
+            self.query(move |broker| Ok(broker.destinations_after(last.as_ref(), TURN_ENTRIES_MAX)))
+        };
+        let mut all = Vec::new();
+        let visit = |one: DestinationStatus| {
+            all.push(Counters {
+                kind: one.kind.as_str(),
+                name: one.name.into(),
+                depth: one.depth,
+                enqueued: one.enqueued,
+                dequeued: one.dequeued,
+            });
+        };
+        visit_pages(after, visit).await?;
+        Ok(all)
     }
 
     /// Fetches the master's new samples, and returns the link for the next round.

@@ -35,6 +35,8 @@ pub struct NodeMetrics {
     pub certificates: Vec<(&'static str, u64)>,
     /// When the last complete backup of this process was taken, or 0.
     pub last_backup_ms: u64,
+    /// The time in which the node's thread had work, including its waits for a CPU core.
+    pub thread_busy_ms: u64,
     /// The elections that ended since the process started.
     pub elections: u64,
     /// On the client ports and the admin port.
@@ -114,6 +116,7 @@ impl AdminHandle {
             elections,
             certificates: certificates.ok().flatten().unwrap_or_default(),
             last_backup_ms: monitor.last_backup_ms.load(Ordering::Relaxed),
+            thread_busy_ms: monitor.thread_busy_ms.load(Ordering::Relaxed),
             login_failures: self.login_failures(),
             logins_waiting: self.authenticator().waiting_logins(),
             logins_remembered: self.authenticator().remembered_logins(),
