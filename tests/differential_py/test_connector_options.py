@@ -249,6 +249,18 @@ def test_dollar_topics(broker, value, expected):
     assert device.texts(len(expected)) + device.drain_texts("t") == expected
 
 
+@scenario("transportConnector uri?transport.activeMQSubscriptionPrefetch", outcomes={"300": 300, "2000": 400})
+def test_mqtt_window(broker, value, expected):
+    broker.serve(connectors=connector("mqtt", f"transport.activeMQSubscriptionPrefetch={value}"))
+    collector = mqtt.Client("collector", mqtt.V3_1_1, clean=False, manual_ack=True).connect(broker.address("mqtt"))
+    with collector, paho(broker).connect(broker.address("mqtt")) as sensor:
+        collector.subscribe("readings")
+        for number in range(400):
+            sensor.publish("readings", str(number))
+        assert collector.texts(expected) == [str(number) for number in range(expected)]
+        assert collector.messages.empty()
+
+
 @only_replicamq
 @pytest.mark.parametrize(("value", "protocol_id"), [("true", 0), ("false", 3)])
 def test_amqp_without_sasl(broker, value, protocol_id):

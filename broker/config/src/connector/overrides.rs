@@ -46,6 +46,7 @@ overrides! {
     "maximumConsumersAllowedPerConnection" consumers_max: u64 = count;
     "maximumProducersAllowedPerConnection" producers_max: u64 = count;
     "optional" is_optional: bool = flag;
+    "transport.activeMQSubscriptionPrefetch" mqtt_window: u64 = count;
     "transport.connectAttemptTimeout" connect_timeout_ms: u64 = connect_timeout;
     "transport.defaultHeartBeat" default_heart_beat: HeartBeatHeader = heart_beat;
     "transport.enabledCipherSuites" cipher_suites: NameSet = cipher_suites;

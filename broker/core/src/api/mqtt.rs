@@ -26,6 +26,11 @@ pub const PACKET_ID_MAX: u16 = 0xc000;
 /// The session expiry interval of a session that never expires.
 pub const NEVER_EXPIRES: u32 = u32::MAX;
 
+/// The start of the names of the sessions' queues, and of those of shared subscriptions.
+pub const SESSION_QUEUES: &str = "ActiveMQ.MQTT.Session.";
+/// See [`SESSION_QUEUES`].
+pub const SHARED_QUEUES: &str = "ActiveMQ.MQTT.Shared.";
+
 /// The `name` in `Command::Connect` that makes a connection take over from an earlier one.
 pub fn connection_name(client_id: &str) -> String {
     format!("MQTT:{client_id}")

@@ -17,7 +17,7 @@ mod operations;
 pub(super) mod path;
 mod read;
 pub(super) mod request;
-mod subscribers;
+pub(super) mod subscribers;
 mod text;
 
 use axum::extract::Request as HttpRequest;

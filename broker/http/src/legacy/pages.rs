@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use axum::http::Uri;
 use axum::response::Response;
 use replicamq::host::{AdminError, AdminHandle};
+use replicamq_core::mqtt::{SESSION_QUEUES, SHARED_QUEUES};
 use replicamq_proto::admin::v1 as wire;
 
+use super::jolokia::subscribers::mqtt_durables;
 use super::lists;
 use super::xml::Document;
 use crate::error::HttpError;
@@ -28,6 +30,13 @@ async fn destinations(
 ) -> Result<Document, AdminError> {
     let mut document = Document::new(root);
     for one in lists::destinations(admin, kind, "").await? {
+        if kind == "queue"
+            && [SESSION_QUEUES, SHARED_QUEUES]
+                .iter()
+                .any(|it| one.name.starts_with(it))
+        {
+            continue;
+        }
         document.open(kind, &[("name", &one.name)]);
         document.counters(&[
             ("size", lists::queue_size(&one)),
@@ -41,7 +50,8 @@ async fn destinations(
 }
 
 async fn subscribers(admin: &AdminHandle) -> Result<Document, AdminError> {
-    let durables = lists::durables(admin, "").await?;
+    let mut durables = lists::durables(admin, "").await?;
+    durables.extend(mqtt_durables(admin).await?);
     let mut connections = BTreeMap::new();
     if durables.iter().any(|one| one.consumers > 0) {
         let all = lists::connections(admin).await?;

@@ -1,10 +1,12 @@
 //! Bounds the number of destinations that have their own series.
 //!
 //! A destination keeps its series for as long as it exists, because series that come and go break rates and alerts.
+//! The exception keeps a fleet of devices from displacing the queues of applications: see `reclaim`.
 
 use std::cmp::Reverse;
 
 use replicamq::host::increase;
+use replicamq_core::mqtt::SESSION_QUEUES;
 use replicamq_proto::admin::v1::DestinationStatus;
 
 /// The label of the sum of all other destinations: the wildcard that matches any name.
@@ -61,6 +63,7 @@ impl Labels {
         }
         drop(earlier);
         assign(&mut rows, limit);
+        reclaim(&mut rows, limit);
         self.sum_others(&rows);
         let labelled = rows.iter().filter(|row| row.is_labelled).map(|row| row.now);
         let shown = labelled
@@ -115,6 +118,19 @@ struct Row<'a> {
 }
 
 impl Row<'_> {
+    fn wants_series(&self) -> bool {
+        !self.is_labelled && self.now.name != OTHERS && !self.now.name.starts_with(ADVISORIES)
+    }
+
+    /// The lowest comes first.
+    fn rank(&self) -> Reverse<(bool, u64, u64)> {
+        Reverse((
+            self.now.is_dead_letter_queue,
+            self.now.depth,
+            self.now.enqueued,
+        ))
+    }
+
     fn add_to(&self, sum: &mut DestinationStatus) {
         let now = self.now;
         let growth = |index: usize| increase(self.before[index], counters(now)[index]);
@@ -142,19 +158,32 @@ fn assign(rows: &mut [Row<'_>], limit: usize) {
     if free == 0 {
         return;
     }
-    let may_have_one = |row: &&mut Row<'_>| {
-        !row.is_labelled && row.now.name != OTHERS && !row.now.name.starts_with(ADVISORIES)
-    };
-    let mut candidates: Vec<_> = rows.iter_mut().filter(may_have_one).collect();
-    candidates.sort_by_key(|row| {
-        Reverse((
-            row.now.is_dead_letter_queue,
-            row.now.depth,
-            row.now.enqueued,
-        ))
-    });
+    let mut candidates: Vec<_> = rows.iter_mut().filter(|row| row.wants_series()).collect();
+    candidates.sort_by_key(|row| row.rank());
     for row in candidates.into_iter().take(free) {
         row.is_labelled = true;
+    }
+}
+
+/// Topics and the queues of MQTT sessions give up the series beyond half of the limit to other queues that have none.
+fn reclaim(rows: &mut [Row<'_>], limit: usize) {
+    let (mut givers, mut takers) = (Vec::new(), Vec::new());
+    for row in rows {
+        let gives = row.now.kind == "topic" || row.now.name.starts_with(SESSION_QUEUES);
+        if gives && row.is_labelled {
+            givers.push(row);
+        } else if !gives && row.wants_series() {
+            takers.push(row);
+        }
+    }
+    let excess = givers.len().saturating_sub(limit.div_ceil(2));
+    if excess == 0 {
+        return;
+    }
+    givers.sort_by_key(|row| Reverse(row.rank()));
+    takers.sort_by_key(|row| row.rank());
+    for (giver, taker) in givers.into_iter().zip(takers).take(excess) {
+        (giver.is_labelled, taker.is_labelled) = (false, true);
     }
 }
 
@@ -198,6 +227,32 @@ mod tests {
             "a 9 18, > 1 49"
         );
         assert_eq!(scrape(labels, &[("a", 9, 18)]), "a 9 18, > 0 49");
+    }
+
+    #[test]
+    fn a_fleet_leaves_half_of_the_series_to_later_queues() {
+        for (kind, prefix) in [("queue", SESSION_QUEUES), ("topic", "devices.")] {
+            let status = |kind: &str, name: String, depth| DestinationStatus {
+                kind: kind.to_owned(),
+                name,
+                depth,
+                ..Default::default()
+            };
+            let labels = &mut Labels::default();
+            let mut all: Vec<_> = (1..9)
+                .map(|it| status(kind, format!("{prefix}{it}"), it))
+                .collect();
+            labels.bound(1, all.clone(), 4);
+            all.extend(["x", "y", "z"].map(|name| status("queue", name.to_owned(), 0)));
+            all.sort_by(|a, b| key(a).cmp(&key(b)));
+            let shown = labels
+                .bound(1, all, 4)
+                .into_iter()
+                .map(|it| it.name.replace(prefix, ""));
+            let mut names: Vec<_> = shown.filter(|name| name != OTHERS).collect();
+            names.sort();
+            assert_eq!(names, ["7", "8", "x", "y"]);
+        }
     }
 
     #[test]

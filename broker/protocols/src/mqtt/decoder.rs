@@ -108,6 +108,11 @@ impl Decoder {
         input.advance(header_bytes);
         if let Some(version) = version.filter(|_| is_chunked) {
             let mut reader = Reader(input.get(..CHUNK_BYTES).unwrap_or_default());
+            if Publish::head_bytes(first, Reader(reader.0), version)
+                .is_ok_and(|bytes| (CHUNK_BYTES + 1..=length).contains(&bytes))
+            {
+                return Err(Fault::PropertiesTooLarge);
+            }
             Publish::parse(first, &mut reader, version)?;
             let head = input.split_to(CHUNK_BYTES - reader.0.len());
             let upload = Upload {

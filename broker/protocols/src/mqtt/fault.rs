@@ -1,8 +1,9 @@
 //! The errors of a session, and their reason codes.
 
-use replicamq_core::Refusal;
+use replicamq_core::{CHUNK_BYTES, Refusal};
 use thiserror::Error;
 
+use super::message::USER_PROPERTIES_MAX;
 use crate::session::Denied;
 
 /// The reason codes of MQTT 5, section 2.4.
@@ -96,6 +97,10 @@ pub(super) enum Fault {
     ReceiveMaximum(u16),
     #[error("{what} exceeds the limit of {limit}")]
     Limit { what: &'static str, limit: usize },
+    #[error(
+        "the properties of a message exceed the limit of {USER_PROPERTIES_MAX} user properties or {CHUNK_BYTES} bytes: put the data into the payload"
+    )]
+    PropertiesTooLarge,
     #[error("no CONNECT within {0} ms, the connect_timeout of this broker")]
     ConnectTimeout(u64),
     #[error("the client sent nothing for {0} ms, one and a half times its keep-alive")]
@@ -121,7 +126,9 @@ impl Fault {
             Self::TooLarge { .. } => reason::PACKET_TOO_LARGE,
             Self::TopicAlias { .. } => reason::TOPIC_ALIAS_INVALID,
             Self::ReceiveMaximum(_) => reason::RECEIVE_MAXIMUM_EXCEEDED,
-            Self::Limit { .. } | Self::NoMemory(_) => reason::QUOTA_EXCEEDED,
+            Self::Limit { .. } | Self::PropertiesTooLarge | Self::NoMemory(_) => {
+                reason::QUOTA_EXCEEDED
+            }
             Self::ConnectTimeout(_) | Self::PacketTimeout(_) => reason::UNSPECIFIED_ERROR,
             Self::KeepAlive(_) => reason::KEEP_ALIVE_TIMEOUT,
             Self::Denied(denied) => match **denied {

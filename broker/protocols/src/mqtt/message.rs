@@ -30,7 +30,7 @@ const RETAIN: &str = "ActiveMQ.Retain";
 const RETAINED: &str = "ActiveMQ.Retained";
 
 /// With the QoS and the retain flag, as many properties as a JMS message may have.
-const USER_PROPERTIES_MAX: usize = 998;
+pub(super) const USER_PROPERTIES_MAX: usize = 998;
 
 const PRIORITY_DEFAULT: u32 = 4;
 

@@ -161,15 +161,37 @@ pub(super) struct Publish<'a> {
 }
 
 impl<'a> Publish<'a> {
+    /// The size of everything before the payload. The reader need not contain the properties.
+    pub(super) fn head_bytes(
+        first: u8,
+        mut reader: Reader<'a>,
+        version: Version,
+    ) -> Result<usize, Fault> {
+        let available = reader.0.len();
+        Self::topic_and_id(first, &mut reader)?;
+        let properties = if version == Version::V5 {
+            reader.variable()?
+        } else {
+            0
+        };
+        Ok(available - reader.0.len() + properties as usize)
+    }
+
+    /// The QoS, the topic and the packet id.
+    fn topic_and_id(first: u8, reader: &mut Reader<'a>) -> Result<(u8, &'a str, u16), Fault> {
+        let qos = (first >> 1) & 3;
+        let topic = reader.string()?;
+        let packet_id = if qos > 0 { reader.packet_id()? } else { 0 };
+        Ok((qos, topic, packet_id))
+    }
+
     /// Leaves the reader at the payload.
     pub(super) fn parse(
         first: u8,
         reader: &mut Reader<'a>,
         version: Version,
     ) -> Result<Self, Fault> {
-        let qos = (first >> 1) & 3;
-        let topic = reader.string()?;
-        let packet_id = if qos > 0 { reader.packet_id()? } else { 0 };
+        let (qos, topic, packet_id) = Self::topic_and_id(first, reader)?;
         let block = reader.properties(version)?;
         let mut alias = None;
         properties::read(block, properties::OF_PUBLISH, |id, value| {

@@ -88,6 +88,8 @@ pub struct MqttSettings {
     pub default_keep_alive_ms: u64,
     /// Whether the clients' topics are those below `VirtualTopic.`.
     pub virtual_topics: bool,
+    /// The unacknowledged deliveries of a client that sets no receive maximum; 0 selects the default.
+    pub window: u32,
 }
 
 impl MqttSettings {
@@ -103,6 +105,7 @@ impl Default for MqttSettings {
             drops_dollar_topics: false,
             default_keep_alive_ms: 0,
             virtual_topics: false,
+            window: 0,
         }
     }
 }

@@ -21,19 +21,15 @@ const TUNING: &str = "backlog cacheEnabled cacheSize closeAsync daemon diffServ 
     tcpNoDelayEnabled threadName tightEncodingEnabled trace typeOfService useKeepAlive useQueueForAccept";
 
 /// ActiveMQ ignores these unless they have the prefix `transport.`.
-const PREFIXED: &str = "connectAttemptTimeout defaultHeartBeat defaultKeepAlive hbGracePeriodMultiplier \
-    publishDollarTopics useInactivityMonitor";
+const PREFIXED: &str = "activeMQSubscriptionPrefetch connectAttemptTimeout defaultHeartBeat defaultKeepAlive \
+    hbGracePeriodMultiplier publishDollarTopics useInactivityMonitor";
 
 /// ActiveMQ ignores these in the URI.
 const ATTRIBUTES: &str = "maximumConsumersAllowedPerConnection maximumProducersAllowedPerConnection \
     rebalanceClusterClients updateClusterClients updateClusterClientsOnRemove";
 
 /// Options that are off at 0 and have no equivalent otherwise, with what the broker does instead.
-const LACKING: [(&str, &str); 5] = [
-    (
-        "activeMQSubscriptionPrefetch",
-        "an MQTT connection has one delivery window for all of its subscriptions",
-    ),
+const LACKING: [(&str, &str); 4] = [
     (
         "minmumWireFormatVersion",
         "clients of every supported OpenWire version may connect",
@@ -146,6 +142,7 @@ fn equivalent(name: &str, value: &str, source: &Source, out: &mut Output) -> Str
         ("maxInactivityDuration" | "idleTimeout", Some(ms)) if name.starts_with("wireFormat.") => {
             format!("wireFormat.{bare}={ms}")
         }
+        ("activeMQSubscriptionPrefetch", Some(window)) => format!("transport.{bare}={window}"),
         ("protocols", _) => {
             // ActiveMQ skips the names that it does not know.
             let known: Vec<&str> = value

@@ -11,7 +11,7 @@ use super::subscribe::may_share;
 use crate::api::command::{Credit, Disposition, Subscribe};
 use crate::api::effect::{Delivery, Effect};
 use crate::api::ids::{DeliveryId, SubscriptionId};
-use crate::api::mqtt::{PACKET_ID_MAX, SESSION_QUEUE};
+use crate::api::mqtt::{PACKET_ID_MAX, SESSION_QUEUE, SESSION_QUEUES};
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::compatibility::{Compatibility, Difference};
@@ -60,7 +60,7 @@ impl Feed {
 impl Broker {
     /// Creates the queue of a session or group, which holds it. The name is never used again, so a prepared
     /// transaction cannot deliver to a later session of the same client.
-    pub(super) fn new_mqtt_queue(&mut self, kind: &str, owner: &str) -> (Key<Feed>, String) {
+    pub(super) fn new_mqtt_queue(&mut self, prefix: &str, owner: &str) -> (Key<Feed>, String) {
         let is_plain = |character: &char| character.is_alphanumeric() || *character == '-';
         let label = owner.chars().take(LABEL_CHARACTERS_MAX);
         let label: String = label
@@ -69,7 +69,7 @@ impl Broker {
         let name = loop {
             self.mqtt.next_queue += 1;
             let (epoch, number) = (self.epoch, self.mqtt.next_queue);
-            let name = format!("ActiveMQ.MQTT.{kind}.{label}.{epoch}-{number}");
+            let name = format!("{prefix}{label}.{epoch}-{number}");
             if self.queues_by_name.get(&name).is_none() {
                 break name;
             }
@@ -88,7 +88,7 @@ impl Broker {
             return queue;
         }
         let client_id = self.mqtt.sessions[key].record.client_id.clone();
-        let (queue, name) = self.new_mqtt_queue("Session", &client_id);
+        let (queue, name) = self.new_mqtt_queue(SESSION_QUEUES, &client_id);
         let session = &mut self.mqtt.sessions[key];
         (session.queue, session.record.queue) = (Some(queue), name);
         if session.record.is_persistent {

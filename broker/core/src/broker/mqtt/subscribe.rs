@@ -7,7 +7,7 @@ use prost::Message as _;
 use crate::api::address::{ADVISORIES, Address, DestinationKind, shortened};
 use crate::api::audit::ClientAction;
 use crate::api::effect::Effect;
-use crate::api::mqtt::{Filter, Options, RetainHandling};
+use crate::api::mqtt::{Filter, Options, RetainHandling, SHARED_QUEUES};
 use crate::api::network::DemandId;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
@@ -200,7 +200,7 @@ impl Broker {
         let key = known.unwrap_or_else(|| {
             let queue = if record.queue.is_empty() {
                 let share = record.share.as_deref().unwrap_or_default();
-                self.new_mqtt_queue("Shared", share).0
+                self.new_mqtt_queue(SHARED_QUEUES, share).0
             } else {
                 let queue = self.mqtt_queue(&record.queue);
                 self.hold_on(Target::Queue(queue));

@@ -319,7 +319,12 @@ impl Broker {
         else {
             return;
         };
-        if !is_in_use && is_late(&mut record.left_ms, after_ms, now_ms) {
+        if is_in_use || after_ms == 0 {
+            return;
+        }
+        if start_absence(&mut record.left_ms, now_ms) {
+            self.outbox.touch_feed(key, feed);
+        } else if now_ms - record.left_ms >= after_ms {
             effects.push(Effect::Note(Note::DurableForgotten {
                 client_id: record.client_id.clone(),
                 name: record.name.clone(),
@@ -337,7 +342,12 @@ impl Broker {
         let is_in_use = self.is_in_use(DurableKey::ToSeveral(key));
         let (collection, now_ms) = (&mut self.durables.collections[key], self.now_ms);
         let (record, after_ms) = (&mut collection.record, collection.forget_after_ms);
-        if !is_in_use && is_late(&mut record.left_ms, after_ms, now_ms) {
+        if is_in_use || after_ms == 0 {
+            return;
+        }
+        if start_absence(&mut record.left_ms, now_ms) {
+            self.put_collection(key);
+        } else if now_ms - record.left_ms >= after_ms {
             effects.push(Effect::Note(Note::DurableForgotten {
                 client_id: record.client_id.clone(),
                 name: record.name.clone(),
@@ -494,14 +504,12 @@ impl Broker {
     }
 }
 
-/// Whether nobody has come for so long; 0: never. `left_ms`: since when.
-fn is_late(left_ms: &mut u64, after_ms: u64, now_ms: u64) -> bool {
-    if after_ms == 0 {
-        return false;
-    }
-    if *left_ms == 0 || *left_ms > now_ms {
-        // Its consumer's master died, or the clock was put back.
+/// Sets the time at which a subscription's consumer left, if its master died or the clock was put back. Returns whether
+/// it did. The caller stores the time, so that the next master does not start again.
+fn start_absence(left_ms: &mut u64, now_ms: u64) -> bool {
+    let is_unknown = *left_ms == 0 || *left_ms > now_ms;
+    if is_unknown {
         *left_ms = now_ms;
     }
-    now_ms - *left_ms >= after_ms
+    is_unknown
 }

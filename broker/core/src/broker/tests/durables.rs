@@ -195,3 +195,25 @@ fn one_that_selects_takes_no_notice_while_something_waits_for_it() {
     harness.unsubscribe(A, 0);
     assert!(!is_awake(&harness), "it gave them back");
 }
+
+#[test]
+fn a_failover_does_not_restart_the_absence_of_one_that_was_connected() {
+    for topics in ["/topic/t", "/topic/*"] {
+        let mut harness = Harness::with(limited(&Settings {
+            forget_durable_after_ms: Some(10_000),
+            ..Settings::default()
+        }));
+        harness.connect_durable(topics);
+        harness.run();
+        for now_ms in [2_000, 6_000, 11_999, 12_000] {
+            assert_eq!(harness.notes, []);
+            harness.fail_over(0);
+            harness.tick(now_ms);
+            harness.run();
+        }
+        assert!(
+            matches!(harness.notes[..], [Note::DurableForgotten { .. }]),
+            "{topics}"
+        );
+    }
+}

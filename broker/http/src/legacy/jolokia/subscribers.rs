@@ -86,6 +86,9 @@ impl Subscriber {
             depth: queue.depth,
             in_flight: queue.in_flight,
             consumers: (session.connection != 0).into(),
+            connection: session.connection,
+            enqueued: queue.enqueued,
+            dequeued: queue.dequeued,
             statistics: statistics.map(Box::new),
             ..Default::default()
         };
@@ -162,6 +165,20 @@ pub(super) async fn list(
         .map(Subscriber::of_consumer)
         .chain(all)
         .collect())
+}
+
+/// The subscriptions of persistent MQTT sessions, which are durable subscriptions in ActiveMQ.
+pub(in crate::legacy) async fn mqtt_durables(
+    admin: &AdminHandle,
+) -> Result<Vec<wire::DurableStatus>, AdminError> {
+    let mut sessions = lists::mqtt_sessions(admin, "").await?;
+    sessions.retain(|one| one.is_persistent);
+    if sessions.is_empty() {
+        return Ok(Vec::new());
+    }
+    let queues = lists::managed(admin, "queue", "").await?;
+    let all = of_sessions(&sessions, &queues, &mut Vec::new());
+    Ok(all.into_iter().filter_map(|one| one.durable).collect())
 }
 
 /// Takes the sessions' consumers out of `consumers`.

@@ -46,7 +46,7 @@ impl Session {
             self.writer.packet_bytes_max = PACKET_BYTES_MAX.min(bytes as usize);
         }
         self.writer.explains = !properties.declines_problem_information;
-        (self.deliveries).configure(properties, self.config.prefetch_max);
+        self.deliveries.configure(properties, &self.config);
         let assigned_client_id = match (connect.client_id, version, connect.clean_start) {
             ("", _, true)
                 if self

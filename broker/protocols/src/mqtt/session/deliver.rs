@@ -21,13 +21,16 @@ use crate::mqtt::message;
 use crate::mqtt::packet::{Ack, ConnectProperties};
 use crate::mqtt::wire::kind;
 use crate::mqtt::write::Writer;
-use crate::session::{Outputs, Unconverted};
+use crate::session::{Outputs, SessionConfig, Unconverted};
 
-/// The unacknowledged deliveries of a client that sets no receive maximum.
+/// The unacknowledged deliveries of a client that sets no receive maximum, unless its connector has a window.
 const WINDOW_DEFAULT: u32 = 256;
 
-/// The same for a client that allows more. It is below the number of packet ids above [`PACKET_ID_MAX`].
+/// The same for a client that allows more, unless its connector has a larger window.
 const WINDOW_MAX: u32 = 4_096;
+
+/// The largest window of a connector. It is below the number of packet ids above [`PACKET_ID_MAX`].
+const CONNECTOR_WINDOW_MAX: u32 = 16_000;
 
 /// The credit of a connection that gets QoS 0, to which the receive maximum does not apply. Other connections
 /// keep a credit of their window, so that a slow one takes little from a shared subscription.
@@ -117,10 +120,14 @@ fn qos_and_id(delivery: &Delivery) -> (u8, Option<u16>) {
 }
 
 impl Deliveries {
-    pub(super) fn configure(&mut self, properties: &ConnectProperties, prefetch_max: u32) {
-        let window = properties.receive_maximum.unwrap_or(WINDOW_DEFAULT);
-        self.window = window.min(WINDOW_MAX).min(prefetch_max);
-        self.qos_0_credit = QOS_0_CREDIT.min(prefetch_max);
+    pub(super) fn configure(&mut self, properties: &ConnectProperties, config: &SessionConfig) {
+        let usual = match config.mqtt.window {
+            0 => WINDOW_DEFAULT,
+            window => window.min(CONNECTOR_WINDOW_MAX),
+        };
+        let window = properties.receive_maximum.unwrap_or(usual);
+        self.window = window.min(WINDOW_MAX.max(usual)).min(config.prefetch_max);
+        self.qos_0_credit = QOS_0_CREDIT.min(config.prefetch_max);
         self.packet_bytes_max = properties.packet_bytes_max;
         self.encoder.allow_aliases(properties.topic_aliases_max);
     }

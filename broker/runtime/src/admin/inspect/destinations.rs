@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use replicamq_core::admin::{Destination, Request, Response};
+use replicamq_core::mqtt::SESSION_QUEUES;
 use replicamq_core::{DestinationDetails, DestinationKind, DestinationStatus};
 use replicamq_proto::admin::v1 as wire;
 use replicamq_transport::clock;
@@ -50,9 +51,19 @@ impl AdminHandle {
             } else {
                 order
             };
-            order.then(by_name)
+            // A fleet's sessions would otherwise fill the first pages.
+            let [a_is_session, b_is_session] = [a, b].map(|it| it.name.starts_with(SESSION_QUEUES));
+            let sessions_last = a_is_session.cmp(&b_is_session);
+            match key {
+                None => sessions_last.then(order),
+                Some(_) => order.then(sessions_last).then(by_name),
+            }
         };
         let after = |last: Option<Listed>| async move {
+            let wants_topics = matches!(request.kind.as_str(), "" | "topic");
+            if !wants_topics && last.as_ref().is_some_and(|(it, _)| it.kind == "topic") {
+                return Ok(Vec::new());
+            }
             let last = last
                 .map(|(last, _)| destination_cursor(&last))
                 .transpose()?;

@@ -1,14 +1,13 @@
 //! Puts the reasons why a destination is not moving into words, each with a remedy.
 
 use replicamq_core::admin::{ConsumerStatus, Stall};
+use replicamq_core::mqtt::SESSION_QUEUES;
 use replicamq_proto::admin::v1 as wire;
 
 /// A message that has been in flight for longer suggests a consumer that does not acknowledge.
 const UNACKNOWLEDGED_MS: u64 = 60_000;
 
 const SELECTOR_SHOWN_BYTES_MAX: usize = 200;
-
-const MQTT_SESSION_QUEUES: &str = "ActiveMQ.MQTT.Session.";
 
 const UNBLOCK: &str = "Check that the consumer acknowledges or commits its messages. If it is stuck, close its connection, which requeues them.";
 
@@ -45,7 +44,7 @@ fn describe(status: &wire::DestinationStatus, stall: &Stall) -> wire::Problem {
             "The queue is paused, so its consumers receive nothing.".to_owned(),
             "Resume the queue.",
         ),
-        Stall::NoConsumer { messages } if status.name.starts_with(MQTT_SESSION_QUEUES) => (
+        Stall::NoConsumer { messages } if status.name.starts_with(SESSION_QUEUES) => (
             "no_consumer",
             "info",
             format!(

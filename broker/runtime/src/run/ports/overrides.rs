@@ -90,6 +90,9 @@ fn set_behavior(session: &mut SessionConfig, overrides: &Overrides) {
     }
     session.amqp.requires_sasl = overrides.without_sasl == Some(false);
     session.mqtt.drops_dollar_topics = overrides.dollar_topics == Some(false);
+    if let Some(window) = overrides.mqtt_window {
+        session.mqtt.window = window.try_into().unwrap_or(u32::MAX);
+    }
 }
 
 /// A protocol's own limit replaces that of the connector, up to `broker_max`.

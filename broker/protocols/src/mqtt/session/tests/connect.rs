@@ -283,3 +283,21 @@ fn an_incomplete_connect_times_out() {
 fn an_idle_session_is_small() {
     assert!(size_of::<crate::mqtt::Session>() < 1_024);
 }
+
+#[test]
+fn the_connector_sets_the_window_of_a_client_without_a_receive_maximum() {
+    for (window, level, properties, credit) in [
+        (2_000, 4, &b""[..], 2_000),
+        (2_000, 5, b"", 2_000),
+        (2_000, 5, b"\x21\0\x0a", 10),
+        (2_000, 5, b"\x21\xff\xff", 4_096),
+        (32_766, 5, b"\x21\xff\xff", 16_000),
+    ] {
+        let mut config = SessionConfig::default();
+        config.mqtt.window = window;
+        let mut wire = Wire::with(config);
+        wire.send(&connect(level, 2, properties, &string("c")));
+        wire.accept(false, &[]);
+        assert_eq!(wire.steps().last(), Some(&Step::Start { credit }));
+    }
+}
