@@ -12,6 +12,7 @@ mod topic;
 use std::fmt;
 use std::str::FromStr;
 
+use replicamq_core::quota::TotalLimit;
 use replicamq_core::{Compatibility, DeadLetterQueue, DestinationKind, Pattern, Rule, Settings};
 use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -83,13 +84,16 @@ settings! {
     redelivery_spread: Percent => redelivery_spread_percent, r#""0%""#, "useCollisionAvoidance collisionAvoidancePercent";
     /// The dead-letter queue; a `*` stands for the name of the original destination, and `"none"` discards dead letters
     dead_letter_queue: Letters => dead_letter_queue, r#""ActiveMQ.DLQ""#, "sharedDeadLetterStrategy individualDeadLetterStrategy discarding";
-    /// The bytes that a queue may hold before its producers block; 0 means three quarters of `store_bytes_max`
+    /// The bytes that a queue may hold before its producers block; 0 means three times the free space of the store
     queue_bytes_max: Bytes => queue_bytes_max, "0", "memoryLimit";
     /// The messages that a queue may hold before its producers block; 0 means no limit
     queue_messages_max: u64 => queue_messages_max, "0", "";
-    /// The bytes that a topic may keep for durable subscriptions before its producers block; 0 means three quarters of
-    /// `store_bytes_max`
+    /// The bytes that a topic may keep for durable subscriptions before its producers block; 0 means three times the
+    /// free space of the store
     topic_bytes_max: Bytes => topic_bytes_max, "0", "";
+    /// The bytes that all destinations matching this table may store together, with their dead letters and scheduled
+    /// messages, before their producers block; 0 means no limit
+    total_bytes_max: Bytes => total_bytes_max, "0", "";
     /// Reject a send to a full destination instead of blocking it
     send_fail_if_no_space: bool => send_fail_if_no_space, "false", "sendFailIfNoSpace";
     /// Reject a send that has been blocked for this long; 0 means never
@@ -335,6 +339,12 @@ impl Table {
             (DestinationKind::Queue, &self.queue),
             (DestinationKind::Topic, &self.topic),
         ];
+        if let Some(total) = &mut settings.total_bytes_max {
+            let patterns = named
+                .iter()
+                .filter_map(|(kind, names)| Some(format!("{} {}", kind.as_str(), names.as_ref()?)));
+            total.scope = patterns.collect::<Vec<_>>().join(" and ");
+        }
         let rules: Vec<Rule> = named
             .into_iter()
             .filter_map(|(kind, names)| {
@@ -368,6 +378,15 @@ impl Table {
 impl From<Bytes> for u64 {
     fn from(bytes: Bytes) -> Self {
         bytes.0
+    }
+}
+
+impl From<Bytes> for TotalLimit {
+    fn from(bytes: Bytes) -> Self {
+        Self {
+            bytes_max: bytes.0,
+            scope: String::new(),
+        }
     }
 }
 

@@ -24,6 +24,7 @@ use crate::policy::forward::{DeliveryMode, Forward};
 use crate::policy::letters::DeadLetterQueue;
 use crate::policy::pending_max::{PendingLimits, PendingMax, SlowSubscriber};
 use crate::policy::permission::Permissions;
+use crate::policy::quota::TotalLimit;
 use crate::policy::slow_consumer::SlowConsumer;
 use crate::policy::stopped_consumer::LOSSY_TIMEOUT_MS;
 
@@ -122,13 +123,15 @@ settings! {
     time_to_live_ms: u64 = 0;
     /// How long a message lives at most, of those that expire at all; 0: as long as its producer said.
     time_to_live_max_ms: u64 = 0;
-    /// Bytes of messages that a queue may hold before its producers wait; 0: no limit.
+    /// Bytes of messages that a queue may hold before its producers wait; 0: the limit follows the free space.
     queue_bytes_max: u64 = 0;
     /// The same in messages.
     queue_messages_max: u64 = 0;
-    /// Bytes of messages that a topic may keep for its durable subscriptions before its producers wait; 0: no
-    /// limit.
+    /// Bytes of messages that a topic may keep for its durable subscriptions before its producers wait; 0: the
+    /// limit follows the free space.
     topic_bytes_max: u64 = 0;
+    /// The limit on all destinations that the rule matches. Unlike other settings, that of every matching rule applies.
+    total_bytes_max: TotalLimit = TotalLimit::default();
     /// Where there is no room, refuse a send rather than let it wait.
     send_fail_if_no_space: bool = false;
     /// Refuse it after it has waited for so long; 0: it waits until there is room.
@@ -542,63 +545,4 @@ impl Policies {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn rule(kind: DestinationKind, pattern: &str, redeliveries_max: u32) -> Rule {
-        Rule {
-            kind,
-            pattern: Pattern::parse(pattern).unwrap(),
-            settings: Settings {
-                redeliveries_max: Some(redeliveries_max),
-                ..Settings::default()
-            },
-        }
-    }
-
-    #[test]
-    fn the_last_rule_that_matches_counts() {
-        use DestinationKind::{Queue, Topic};
-        let policies = Policies::new(vec![
-            rule(Queue, ">", 1),
-            rule(Queue, "a.>", 2),
-            rule(Queue, "a.b", 3),
-            rule(Topic, "a.*", 4),
-        ]);
-        let of = |kind, name| policies.of(Address { kind, name }).redeliveries_max();
-        assert_eq!(of(Queue, "b"), 1);
-        assert_eq!(of(Queue, "a.c"), 2);
-        assert_eq!(of(Queue, "a.b"), 3);
-        assert_eq!(of(Topic, "a.b"), 4);
-        assert_eq!(of(Topic, "b"), Policy::default().redeliveries_max());
-    }
-
-    #[test]
-    fn names_say_what_is_virtual_and_rules_say_more() {
-        use DestinationKind::{Queue, Topic};
-        let rule = |pattern: &str, virtual_topic| Rule {
-            kind: Topic,
-            pattern: Pattern::parse(pattern).unwrap(),
-            settings: Settings {
-                virtual_topic: Some(virtual_topic),
-                ..Settings::default()
-            },
-        };
-        let policies = Policies::new(vec![rule("a.>", true), rule("VirtualTopic.b", false)]);
-        for (topic, is_virtual) in [
-            ("VirtualTopic.a", true),
-            ("VirtualTopic.b", false),
-            ("a.c", true),
-            ("c", false),
-        ] {
-            let of = |kind, name| policies.of(Address { kind, name });
-            assert_eq!(of(Topic, topic).virtual_topic, is_virtual, "{topic}");
-            let queue = format!("Consumer.X.{topic}");
-            assert_eq!(
-                of(Queue, &queue).forget_after_ms == 0,
-                is_virtual,
-                "{queue}"
-            );
-        }
-    }
-}
+mod tests;

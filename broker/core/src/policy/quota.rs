@@ -2,6 +2,7 @@
 //! [`RateLimiter`], before a send reaches the broker.
 
 mod rate;
+mod total;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -12,6 +13,7 @@ use crate::access::Principal;
 pub use crate::api::resource::Resource;
 use crate::policy::permission::{ANONYMOUS, EVERYONE};
 pub use rate::RateLimiter;
+pub use total::TotalLimit;
 
 /// The user or group whose usage a quota limits. Its text, `user NAME` or `group NAME`, is stored.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
