@@ -49,7 +49,7 @@ def test_the_defaults_are_those_of_the_binary(replicamq, sample, tmp_path):
     examples |= {"users_properties", "groups_properties", "certificate_login", "certificate_users"}
     examples |= {key for key in shown if key.startswith("ldap_")}
     examples |= {key for key in shown if key.startswith(("zk_tls_", "zk_sasl_", "replication_tls_", "secondary_token"))}
-    examples |= {"jolokia_deny", "otlp_endpoint"}
+    examples |= {"jolokia_deny", "otlp_endpoint", "team_groups"}
     examples |= {"admin_tls_ca", "admin_groups", "operator_groups", "monitor_groups", "admin_hosts", "admin_origins"}
     examples |= {key for key in shown if key.startswith(("tls_key", "tls_sni_", "tls_truststore", "jasypt_", "anonymous_"))}
     examples |= {"admin_realm", "admin_users_properties", "admin_groups_properties"}

@@ -28,13 +28,16 @@ pub struct AdminAccess {
 pub struct Roles {
     pub admin: Vec<String>,
     pub operator: Vec<String>,
+    pub team: Vec<String>,
     pub monitor: Vec<String>,
 }
 
 impl Roles {
     /// The groups that have any role.
     pub fn groups(&self) -> impl Iterator<Item = &String> {
-        self.admin.iter().chain(&self.operator).chain(&self.monitor)
+        [&self.admin, &self.operator, &self.team, &self.monitor]
+            .into_iter()
+            .flatten()
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -264,6 +264,8 @@ keys! {
         admin_groups: Names, "REPLICAMQ_ADMIN_GROUPS", "GROUP,…", Reload, Replaced, Rules(3);
         /// Groups whose members may read, send, move and delete messages and close connections on the admin port, comma-separated
         operator_groups: Names, "REPLICAMQ_OPERATOR_GROUPS", "GROUP,…", Reload, Replaced, Rules(4);
+        /// Groups whose members are operators of only those destinations on which permission rules give them `admin`, comma-separated
+        team_groups: Names, "REPLICAMQ_TEAM_GROUPS", "GROUP,…", Reload, Replaced, RulesIfSet(6);
         /// Groups whose members may view the broker on the admin port, without message bodies, comma-separated
         monitor_groups: Names, "REPLICAMQ_MONITOR_GROUPS", "GROUP,…", Reload, Replaced, Rules(5);
         /// Jetty's jetty-realm.properties, with users who may log in only on the admin port; other users then have no role

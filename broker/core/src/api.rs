@@ -17,3 +17,4 @@ pub(crate) mod operation;
 pub(crate) mod refusal;
 pub(crate) mod resource;
 pub(crate) mod schedule;
+pub(crate) mod team;

@@ -39,6 +39,7 @@ pub use api::ids::{ConnectionId, DeliveryId, Receipt, SubscriptionId, Transactio
 pub use api::operation::{Action, Operation, Progress};
 pub use api::refusal::{BranchFault, Refusal};
 pub use api::schedule::{Repeat, Schedule};
+pub use api::team::Team;
 pub use api::{admin, command::DurableRequest, effect::DurableTerms, history, jms, mqtt, network};
 pub use broker::{
     Boot, BootError, Broker, DEAD_LETTER_COPY, DEAD_LETTER_HEADERS, DestinationDetails,

@@ -91,6 +91,20 @@ impl Context {
         self.admin.caller().has(Role::Admin)
     }
 
+    fn is_team(&self) -> bool {
+        self.admin.caller().team().is_some()
+    }
+
+    /// The page of an address, if it has one that the user may open.
+    fn link_to(&self, address: &str) -> Option<Link> {
+        Link::address(address).filter(|_| self.admin.caller().sees_address(address))
+    }
+
+    fn queue_link(&self, name: &str) -> Option<Link> {
+        self.link_to(&format!("/queue/{name}"))
+            .filter(|_| !name.is_empty())
+    }
+
     /// The confirmation of an action, which returns to this page.
     fn action(&self, name: &str) -> Link {
         Link::action(name).with("back", &self.here)

@@ -11,7 +11,9 @@ use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
-use replicamq_proto::admin::v1::HealthResponse;
+use replicamq_proto::admin::v1::{
+    DestinationStatus, HealthResponse, StatusRequest, StatusResponse,
+};
 
 use self::destinations::Labels;
 use crate::App;
@@ -52,18 +54,39 @@ async fn metrics(
     Auth(admin): Auth,
     labels: Arc<Mutex<Labels>>,
 ) -> Result<impl IntoResponse, HttpError> {
-    let mut node = admin.metrics().await?;
     let limit = admin.config().admin_access.metrics_destinations_max;
-    let destinations = match (&mut node.status, &node.totals) {
-        (Some(status), Some(totals)) => {
-            status.durables.sort_by_key(|one| Reverse(one.depth));
-            status.durables.truncate(limit);
-            let all = std::mem::take(&mut status.destinations);
-            let mut labels = labels.lock().unwrap_or_else(PoisonError::into_inner);
-            labels.bound(totals.epoch, all, limit)
-        }
-        _ => Vec::new(),
+    let text = if admin.caller().team().is_some() {
+        let request = StatusRequest {
+            local: true,
+            with_durables: true,
+            ..Default::default()
+        };
+        let mut status = admin.status(request).await?;
+        // The shared labels remember the destinations of every team.
+        let destinations = bound(&mut status, 0, &mut Labels::default(), limit);
+        exposition::render_team(status.durables, destinations)
+    } else {
+        let mut node = admin.metrics().await?;
+        let destinations = match (&mut node.status, &node.totals) {
+            (Some(status), Some(totals)) => {
+                let mut labels = labels.lock().unwrap_or_else(PoisonError::into_inner);
+                bound(status, totals.epoch, &mut labels, limit)
+            }
+            _ => Vec::new(),
+        };
+        exposition::render(node, destinations)
     };
-    let text = exposition::render(node, destinations);
     Ok(([(header::CONTENT_TYPE, TEXT_FORMAT)], text))
+}
+
+/// Keeps the deepest durable subscriptions in `status`, and returns the destinations that get series.
+fn bound(
+    status: &mut StatusResponse,
+    epoch: u64,
+    labels: &mut Labels,
+    limit: usize,
+) -> Vec<DestinationStatus> {
+    status.durables.sort_by_key(|one| Reverse(one.depth));
+    status.durables.truncate(limit);
+    labels.bound(epoch, std::mem::take(&mut status.destinations), limit)
 }

@@ -33,6 +33,7 @@ mod reload;
 mod server;
 mod site;
 mod source;
+mod team;
 mod tls;
 mod tokens;
 mod touched;

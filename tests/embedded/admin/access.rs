@@ -67,6 +67,9 @@ macro_rules! cases {
     };
 }
 
+// It follows the macro, which it uses.
+mod teams;
+
 #[rustfmt::skip]
 fn views() -> Vec<Case> {
     let view = [Login, Served, Served, Served];
@@ -191,11 +194,40 @@ fn changes_and_definitions() -> Vec<Case> {
     }
 }
 
-/// Starts a broker with a message in each place from which a call can read one.
-async fn filled(settings: &str) -> (Broker, Connection, Consumer) {
+fn all_cases(job: &str, entry: MessageLocator) -> Vec<Case> {
+    let messages = reads_and_sends(job, entry);
+    [views(), messages, changes_and_definitions()].concat()
+}
+
+/// The cases for a filled broker that has an operator.
+async fn cases_for(channel: &Channel) -> Vec<Case> {
+    let ask = |name, request| call(channel.clone(), name, request, Some(OPERATOR));
+    let jobs = ask("ListScheduled", Vec::new()).await.expect("it answers");
+    let jobs = ListScheduledResponse::decode(&*jobs).expect("it is valid");
+    let search = FindMessageRequest {
+        id: "ID:purged".to_owned(),
+        from: String::new(),
+    };
+    let found = ask("FindMessage", search.encode_to_vec()).await;
+    let found = FindMessageResponse::decode(&*found.expect("it answers"));
+    let entry = found.expect("it is valid").copies.remove(0).locator;
+    all_cases(&jobs.jobs[0].id, entry.expect("a copy has a locator"))
+}
+
+async fn started(settings: &str) -> Broker {
     let builder = memory().admin(ANY_PORT);
     let broker = builder.toml(&format!("{settings}\n{HISTORY}")).start();
-    let broker = broker.await.expect("the broker starts");
+    broker.await.expect("the broker starts")
+}
+
+async fn filled(settings: &str) -> (Broker, Connection, Consumer) {
+    let broker = started(settings).await;
+    let (connection, owner) = fill(&broker).await;
+    (broker, connection, owner)
+}
+
+/// Puts a message in each place from which a call can read one.
+async fn fill(broker: &Broker) -> (Connection, Consumer) {
     let connection = broker
         .connect_as("shop")
         .await
@@ -233,7 +265,7 @@ async fn filled(settings: &str) -> (Broker, Connection, Consumer) {
         .ack()
         .await
         .expect("it is acknowledged");
-    (broker, connection, owner)
+    (connection, owner)
 }
 
 #[tokio::test]
@@ -252,18 +284,7 @@ async fn each_call_gives_each_caller_what_the_manual_promises() {
         (&to_guarded, Some(OPERATOR)),
     ];
 
-    let ask = |name, request| call(to_guarded.clone(), name, request, Some(OPERATOR));
-    let jobs = ask("ListScheduled", Vec::new()).await.unwrap();
-    let jobs = ListScheduledResponse::decode(&*jobs).unwrap().jobs;
-    let search = FindMessageRequest {
-        id: "ID:purged".to_owned(),
-        from: String::new(),
-    };
-    let found = ask("FindMessage", search.encode_to_vec()).await.unwrap();
-    let mut copies = FindMessageResponse::decode(&*found).unwrap().copies;
-    let messages = reads_and_sends(&jobs[0].id, copies.remove(0).locator.unwrap());
-    let cases = [views(), messages, changes_and_definitions()].concat();
-
+    let cases = cases_for(&to_guarded).await;
     let declared = PROTO.lines().filter_map(|line| {
         let (name, _) = line.trim().strip_prefix("rpc ")?.split_once('(')?;
         Some(name)

@@ -57,6 +57,7 @@ impl Definitions {
                 .then_some(own.anonymous_fallback),
             admin_groups: list(&roles.admin),
             operator_groups: list(&roles.operator),
+            team_groups: list(&roles.team),
             monitor_groups: list(&roles.monitor),
             user_roles: (!own.console.is_empty() && !own.console.shares_roles).then_some(false),
         };
@@ -85,6 +86,7 @@ impl Definitions {
         Roles {
             admin: groups("admin_groups"),
             operator: groups("operator_groups"),
+            team: groups("team_groups"),
             monitor: groups("monitor_groups"),
         }
     }

@@ -52,6 +52,7 @@ pub(super) const SETTINGS: DefinitionKind = DefinitionKind {
         "anonymous_fallback",
         "admin_groups",
         "operator_groups",
+        "team_groups",
         "monitor_groups",
         "user_roles",
         "disabled_users",
@@ -174,6 +175,7 @@ pub(super) struct Access {
     pub(super) anonymous_fallback: Option<AnonymousFallback>,
     pub(super) admin_groups: Option<Groups>,
     pub(super) operator_groups: Option<Groups>,
+    pub(super) team_groups: Option<Groups>,
     pub(super) monitor_groups: Option<Groups>,
     #[serde(deserialize_with = "crate::quoted::optional")]
     pub(super) user_roles: Option<bool>,

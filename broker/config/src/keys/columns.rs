@@ -28,7 +28,7 @@ pub enum UnderDefinitions {
 /// The digest through which nodes compare a value, and the value's position in that digest.
 ///
 /// Nodes of two releases compare their digests during an upgrade. A position must therefore never change, and a key
-/// can be added only as `UsersIfSet`.
+/// can be added only as `UsersIfSet` or `RulesIfSet`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Digest {
     /// The value may differ between nodes, like a path. Users, issuers and quotas are compared through summaries.
@@ -37,6 +37,8 @@ pub enum Digest {
     /// Like `Users`, but left out while the key has no value.
     UsersIfSet(u8),
     Rules(u8),
+    /// Like `Rules`, but left out while the key has no value.
+    RulesIfSet(u8),
     Policies(u8),
 }
 

@@ -18,6 +18,7 @@ impl Resolver {
         let roles = Roles {
             admin: groups(&self.keys.admin_groups),
             operator: groups(&self.keys.operator_groups),
+            team: groups(&self.keys.team_groups),
             monitor: groups(&self.keys.monitor_groups),
         };
         let has_own_users =

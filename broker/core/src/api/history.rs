@@ -35,6 +35,8 @@ pub struct Operator {
     pub user: String,
     /// Identifies a purge or a deletion in all its steps. With 0, only a policy makes history record it.
     pub operation: u64,
+    /// If set, a retry skips the dead letters that would go to another team's destination.
+    pub team: Option<super::team::Team>,
 }
 
 /// How much of a purge or a deletion history can restore.

@@ -202,7 +202,9 @@ impl Broker {
         let client = consumer
             .map(|it| it.connection)
             .or(self.quotas.creator.filter(|_| is_requested));
-        let Operator { user, operation } = &self.history.operator;
+        let Operator {
+            user, operation, ..
+        } = &self.history.operator;
         let operator = (is_requested && !user.is_empty()).then(|| Party {
             user: user.clone(),
             ..Party::default()

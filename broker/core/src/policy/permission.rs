@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use crate::access::Principal;
 use crate::api::address::{ADVISORIES, Address, DestinationKind};
+use crate::api::team::{Team, is_reserved};
 use crate::pattern::Pattern;
 use crate::policy::explain::{MatchingRule, RequiredRight};
 
@@ -84,6 +85,46 @@ impl Permissions {
         let kind = DestinationKind::Topic;
         let mut rules = self.matching(Address { kind, name: topic });
         rules.any(|rule| !rule.read.is_empty())
+    }
+
+    /// Each pattern that can belong to a team, with the groups that have `admin` on it.
+    fn administered(&self) -> impl Iterator<Item = (DestinationKind, &Pattern, &BTreeSet<String>)> {
+        self.0.iter().filter_map(|rule| match &rule.scope {
+            Scope::Destinations(kind, pattern) if !rule.admin.is_empty() => {
+                (!is_reserved(&pattern.to_string())).then_some((*kind, pattern, &rule.admin))
+            }
+            Scope::Destinations(..) | Scope::Temporary | Scope::OtherUsers => None,
+        })
+    }
+
+    /// The groups on which [`Self::team_of`] depends.
+    pub fn admin_groups(&self) -> BTreeSet<&String> {
+        self.administered()
+            .flat_map(|(.., groups)| groups)
+            .collect()
+    }
+
+    /// The destinations on which a user in these groups has `admin`. Without rules there are none.
+    pub fn team_of(&self, groups: &BTreeSet<String>) -> Team {
+        let granted = self
+            .administered()
+            .filter(|(.., admins)| admins.contains(EVERYONE) || !admins.is_disjoint(groups));
+        let patterns = granted.map(|(kind, pattern, _)| (kind, pattern.clone()));
+        Team(patterns.collect())
+    }
+
+    /// Tests whether a user's groups have `admin` on some of the team's destinations, and on no others.
+    pub fn members_of(&self, team: &Team) -> impl Fn(&Principal) -> bool + use<> {
+        let (mut inside, mut outside) = (BTreeSet::new(), BTreeSet::new());
+        for (kind, pattern, admins) in self.administered() {
+            let name = &pattern.to_string();
+            if team.has(Address { kind, name }) {
+                inside.extend(admins.iter().cloned());
+            } else {
+                outside.extend(admins.iter().cloned());
+            }
+        }
+        move |user| !user.groups.is_disjoint(&inside) && user.groups.is_disjoint(&outside)
     }
 
     fn matching(&self, address: Address<'_>) -> impl Iterator<Item = &Permission> {

@@ -31,7 +31,7 @@ pub(super) fn routes() -> OpenApiRouter<App> {
 #[derive(Debug, Serialize, ToSchema)]
 struct User {
     name: String,
-    /// monitor, operator or admin.
+    /// monitor, team, operator or admin.
     role: &'static str,
 }
 

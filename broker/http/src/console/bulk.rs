@@ -133,7 +133,11 @@ impl Progress {
             (self.sums.in_flight, "held by consumers"),
             (
                 self.sums.homeless,
-                "without a recorded origin or a recipient",
+                if cx.is_team() {
+                    "without a recipient, or without an origin in your team"
+                } else {
+                    "without a recorded origin or a recipient"
+                },
             ),
             (self.missing, "that had already left the queue"),
         ];

@@ -4,7 +4,6 @@ use askama::Template;
 use replicamq::host::AdminError;
 use replicamq_proto::admin::v1 as wire;
 
-use super::link::Link;
 use super::page::{Page, Section};
 use super::table::{self, Pager};
 use super::{Context, body, format};

@@ -17,6 +17,7 @@ const SUMMARY_ROWS: u32 = 5;
 #[derive(Template)]
 #[template(path = "overview.html")]
 struct Overview<'a> {
+    is_team: bool,
     status: &'a wire::StatusResponse,
     totals: Option<wire::BrokerTotals>,
     charts: Vec<Chart>,
@@ -51,19 +52,28 @@ pub(super) async fn overview(cx: &Context) -> Result<Page, HttpError> {
         kind: "stuck_queue".to_owned(),
         ..request.clone()
     };
+    let charts = async {
+        // The broker's charts count the messages of every team.
+        if cx.is_team() {
+            Vec::new()
+        } else {
+            charts(cx, "", "").await
+        }
+    };
     // Concurrent, so that a silent master costs one timeout.
     let (status, totals, deepest, stuck, charts) = tokio::join!(
         status(cx),
         totals(cx),
         patience(cx.admin.list_destinations(request)),
         patience(cx.admin.list_destinations(stuck)),
-        charts(cx, "", ""),
+        charts,
     );
     let status = status?;
     let mut deepest = deepest.unwrap_or_default().destinations;
     deepest.retain(|queue| queue.depth > 0);
     let elections = &status.recent_elections;
     let content = Overview {
+        is_team: cx.is_team(),
         status: &status,
         totals,
         charts,
@@ -80,6 +90,7 @@ pub(super) async fn overview(cx: &Context) -> Result<Page, HttpError> {
 }
 
 pub(super) async fn nodes(cx: &Context) -> Result<Page, HttpError> {
+    cx.admin.require_whole_broker("view", "the nodes")?;
     let (status, totals) = tokio::join!(status(cx), totals(cx));
     let status = &status?;
     let mut page = Page::live(Section::Nodes, "Nodes", &Nodes { cx, status, totals });
@@ -201,6 +212,7 @@ mod tests {
             ..Default::default()
         };
         let overview = Overview {
+            is_team: false,
             stuck: wire::ListDestinationsResponse::default(),
             status: &status,
             totals: None,

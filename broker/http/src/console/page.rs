@@ -37,6 +37,16 @@ pub(super) enum Section {
     Network,
 }
 
+impl Section {
+    fn is_open_to(self, cx: &Context) -> bool {
+        match self {
+            Self::Send => cx.can_operate(),
+            Self::Transactions | Self::Definitions | Self::Nodes | Self::Network => !cx.is_team(),
+            _ => true,
+        }
+    }
+}
+
 /// Each section with its page, which also names its icon, and its label.
 const SECTIONS: [(Section, &str, &str); 14] = [
     (Section::Overview, "", "Overview"),
@@ -150,7 +160,7 @@ impl Page {
 
     pub(super) fn render(&self, cx: &Context) -> Response {
         let sections = SECTIONS.into_iter();
-        let sections = sections.filter(|(one, ..)| *one != Section::Send || cx.can_operate());
+        let sections = sections.filter(|(one, ..)| one.is_open_to(cx));
         let navigation = sections.map(|(section, page, label)| Entry {
             page,
             label,

@@ -38,6 +38,10 @@ impl FromRequestParts<App> for Messaging {
         if admin.caller().role.is_some() {
             admin.require(Role::Operator, action, target)?;
         }
+        // Without permission rules, nothing would confine a team's operator here.
+        if admin.current_config().permissions.is_empty() {
+            admin.require_whole_broker(action, target)?;
+        }
         Ok(Self(admin))
     }
 }

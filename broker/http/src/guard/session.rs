@@ -93,11 +93,18 @@ impl Sessions {
         self.open(visit, claims, caller).await
     }
 
-    /// Keeps the groups that fit into a cookie, beginning with those that may have a role once they are prefixed.
+    /// Keeps the groups that fit into a cookie, beginning with those that may decide the role or the team once they are prefixed.
     fn limit_groups(&self, groups: &mut Vec<String>) {
         let config = self.system.current_config();
         let roles = &config.admin_access.roles;
-        groups.sort_by_cached_key(|group| !roles.groups().any(|it| it.ends_with(group)));
+        let admins = config.permissions.admin_groups();
+        groups.sort_by_cached_key(|group| {
+            let is_meant = |it: &String| it.ends_with(group);
+            (
+                !roles.groups().any(is_meant),
+                !admins.iter().copied().any(is_meant),
+            )
+        });
         let mut bytes = 0;
         groups.retain(|group| {
             bytes += serde_json::json!(group).to_string().len() + 1;

@@ -148,8 +148,23 @@ const CERTIFICATE: &[Column<u64>] = &[
 ];
 
 pub(super) fn render(node: NodeMetrics, destinations: Vec<DestinationStatus>) -> String {
+    text_of(Box::new(Scrape { node, destinations }))
+}
+
+/// A team gets no metrics of the node or the whole broker.
+pub(super) fn render_team(
+    durables: Vec<DurableStatus>,
+    destinations: Vec<DestinationStatus>,
+) -> String {
+    text_of(Box::new(TeamScrape {
+        durables,
+        destinations,
+    }))
+}
+
+fn text_of(scrape: Box<dyn Collector>) -> String {
     let mut registry = Registry::with_prefix("replicamq");
-    registry.register_collector(Box::new(Scrape { node, destinations }));
+    registry.register_collector(scrape);
     let mut text = String::new();
     prometheus_text::encode(&mut text, &registry).expect("writing to a string cannot fail");
     text
@@ -201,9 +216,21 @@ impl Collector for Scrape {
         if let Some(site) = &status.site {
             out.site(site, node.health.is_leader)?;
         }
-        let rows = self.destinations.iter();
-        let rows = rows.map(|one| ([("kind", &*one.kind), ("destination", &*one.name)], one));
-        out.table(DESTINATION, &rows.collect::<Vec<_>>())
+        out.destinations(&self.destinations)
+    }
+}
+
+#[derive(Debug)]
+struct TeamScrape {
+    durables: Vec<DurableStatus>,
+    destinations: Vec<DestinationStatus>,
+}
+
+impl Collector for TeamScrape {
+    fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let out = &mut Writer(encoder);
+        out.durables(&self.durables)?;
+        out.destinations(&self.destinations)
     }
 }
 
@@ -363,14 +390,7 @@ impl Writer<'_> {
 
     fn master(&mut self, status: &StatusResponse, totals: &BrokerTotals) -> fmt::Result {
         self.members(status)?;
-        let durables = status.durables.iter();
-        let durables = durables.map(|one| {
-            (
-                [("client_id", &*one.client_id), ("subscription", &*one.name)],
-                one,
-            )
-        });
-        self.table(DURABLE, &durables.collect::<Vec<_>>())?;
+        self.durables(&status.durables)?;
         self.table(BROKER, &[([], totals)])?;
         let reached = totals
             .reached_limits
@@ -387,6 +407,23 @@ impl Writer<'_> {
         let removed = removed.map(|one| ([("reason", &*one.reason)], Count(one.count)));
         let help = "Messages that left a queue or subscription, or were not stored.";
         self.family(("removed", Counter, help), removed)
+    }
+
+    fn destinations(&mut self, all: &[DestinationStatus]) -> fmt::Result {
+        let rows = all
+            .iter()
+            .map(|one| ([("kind", &*one.kind), ("destination", &*one.name)], one));
+        self.table(DESTINATION, &rows.collect::<Vec<_>>())
+    }
+
+    fn durables(&mut self, all: &[DurableStatus]) -> fmt::Result {
+        let durables = all.iter().map(|one| {
+            (
+                [("client_id", &*one.client_id), ("subscription", &*one.name)],
+                one,
+            )
+        });
+        self.table(DURABLE, &durables.collect::<Vec<_>>())
     }
 
     fn table<T, const N: usize>(

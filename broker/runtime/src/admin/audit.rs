@@ -225,7 +225,7 @@ impl AdminHandle {
                 )
             }
             None => format!(
-                "{user} has no role: add one of the user's groups to admin_groups, operator_groups or monitor_groups"
+                "{user} has no role: add one of the user's groups to admin_groups, operator_groups, team_groups or monitor_groups"
             ),
         };
         Err(self.deny(action, target, &reason))

@@ -18,7 +18,7 @@ use super::dispatch::Place::{Master, MasterUnlessLocal, Receiver, SiteMaster};
 use super::dispatch::{ANYONE, Call, Row, dispatch};
 use super::forward::Received;
 use super::forward::Timeout::{self, Long, Quick, Reload, Site, Slow};
-use super::touched::{self, address, any, durable, named, named_or_any, none, session};
+use super::touched::{self, address, any, durable, filtered, named, named_or, none, session};
 use super::{
     AdminError, AdminHandle, backup, definitions, handover, inspect, operate, reload, site,
     transactions,
@@ -35,16 +35,16 @@ macro_rules! calls {
             // [what it does, lowest role, destinations, where it is answered, timeout, audit line]
 
             // The node and its cluster.
-            Status status own_status(wire::StatusRequest) -> wire::StatusResponse
-                [Views, Monitor, any(), Receiver, Quick, view()]
+            Status status visible_status(wire::StatusRequest) -> wire::StatusResponse
+                [Views, Monitor, filtered(), Receiver, Quick, view()]
             Health health own_health(wire::HealthRequest) -> wire::HealthResponse
                 [Views, ANYONE, none(), Receiver, Quick, view()]
             History history own_history(wire::HistoryRequest) -> wire::HistoryResponse
-                [Views, Monitor, named_or_any(&it.kind, &it.name), Receiver, Quick, view()]
+                [Views, Monitor, named_or(any(), &it.kind, &it.name), Receiver, Quick, view()]
             CopyHistory copy_history own_copy_history(wire::CopyHistoryRequest) -> wire::CopyHistoryResponse
                 [Views, Monitor, any(), Receiver, Quick, view()]
-            Totals totals own_totals(wire::TotalsRequest) -> wire::BrokerTotals
-                [Views, Monitor, any(), Master, Slow, view()]
+            Totals totals visible_totals(wire::TotalsRequest) -> wire::BrokerTotals
+                [Views, Monitor, filtered(), Master, Slow, view()]
             Reload reload own_reload(wire::ReloadRequest) -> wire::ReloadResponse
                 [Changes, Admin, none(), Receiver, Reload, reload::audit(*it)]
             Transfer transfer own_transfer(wire::TransferRequest) -> wire::TransferResponse
@@ -71,7 +71,7 @@ macro_rules! calls {
             GetDestination get_destination own_get_destination(wire::DestinationRequest) -> wire::DestinationDetail
                 [Views, Monitor, named(&it.kind, &it.name), Master, Slow, view()]
             ListManaged list_managed own_list_managed(wire::ListManagedRequest) -> wire::ListDestinationsResponse
-                [Views, Monitor, any(), Master, Slow, view()]
+                [Views, Monitor, filtered(), Master, Slow, view()]
             GetManaged get_managed own_get_managed(wire::DestinationRequest) -> wire::DestinationStatus
                 [Views, Monitor, named(&it.kind, &it.name), Master, Slow, view()]
             CreateDestination create_destination own_create_destination(wire::DestinationRequest) -> wire::Affected
@@ -100,13 +100,13 @@ macro_rules! calls {
             ReadBody read_body own_read_body(wire::MessageLocator) -> super::inspect::BodyStream
                 [Reads, Operator, touched::located(it), Master, Slow, denials("read a message body", &*it.name)]
             FindMessage find_message own_find_message(wire::FindMessageRequest) -> wire::FindMessageResponse
-                [Reads, Monitor, any(), Master, Slow, view()]
+                [Reads, Monitor, filtered(), Master, Slow, view()]
             DeadLetters dead_letters own_dead_letters(wire::DeadLettersRequest) -> wire::DeadLettersResponse
                 [Reads, Monitor, address(&it.queue), Master, Slow, view()]
             Send send own_send(wire::SendRequest) -> wire::SendResponse
                 [Sends, Operator, named(&it.kind, &it.name), Master, Slow, once("send", TOUCHED, |_| 1)]
             ListScheduled list_scheduled own_list_scheduled(wire::ListScheduledRequest) -> wire::ListScheduledResponse
-                [Views, Monitor, any(), Master, Slow, view()]
+                [Views, Monitor, filtered(), Master, Slow, view()]
             DeleteScheduled delete_scheduled own_delete_scheduled(wire::DeleteScheduledRequest) -> wire::Affected
                 [Changes, Operator, if it.all { any() } else { touched::job(&it.id) }, Master, Slow,
                  once("delete scheduled", TOUCHED, |done| done.count)]
@@ -116,22 +116,22 @@ macro_rules! calls {
 
             // Clients.
             ListConnections list_connections own_list_connections(wire::ListConnectionsRequest) -> wire::ListConnectionsResponse
-                [Views, Monitor, any(), Master, Slow, view()]
+                [Views, Monitor, filtered(), Master, Slow, view()]
             CloseConnection close_connection own_close_connection(wire::CloseConnectionRequest) -> wire::Affected
-                [Changes, Operator, any(), Master, Slow, once("close connection", it.id.to_string(), |done| done.count)]
+                [Changes, Operator, touched::connection(it.id), Master, Slow, once("close connection", TOUCHED, |done| done.count)]
             ListConsumers list_consumers own_list_consumers(wire::ListConsumersRequest) -> wire::ListConsumersResponse
-                [Views, Monitor, named_or_any(&it.kind, &it.name), Master, Slow, view()]
+                [Views, Monitor, named_or(filtered(), &it.kind, &it.name), Master, Slow, view()]
             ListProducers list_producers own_list_producers(wire::ListProducersRequest) -> wire::ListProducersResponse
-                [Views, Monitor, any(), Master, Slow, view()]
+                [Views, Monitor, filtered(), Master, Slow, view()]
 
             // Durable subscriptions.
             Durables durables own_durables(wire::DurablesRequest) -> wire::DurablesResponse
-                [Views, Monitor, any(), MasterUnlessLocal(|it| &mut it.local), Quick, view()]
+                [Views, Monitor, filtered(), MasterUnlessLocal(|it| &mut it.local), Quick, view()]
             ListDurables list_durables own_list_durables(wire::ListDurablesRequest) -> wire::ListDurablesResponse
-                [Views, Monitor, any(), Master, Slow, view()]
+                [Views, Monitor, filtered(), Master, Slow, view()]
             CreateDurable create_durable own_create_durable(wire::CreateDurableRequest) -> wire::Affected
-                [Changes, Operator, [durable(&it.client_id, &it.name), named("topic", &it.topic)].concat(), Master, Slow,
-                 once("create durable subscription", TOUCHED, |done| done.count)]
+                [Changes, Operator, named("topic", touched::topic_name(&it.topic)), Master, Slow,
+                 once("create durable subscription", format!("{}:{}", it.client_id, it.name), |done| done.count)]
             BrowseDurable browse_durable own_browse_durable(wire::BrowseDurableRequest) -> wire::BrowseDurableResponse
                 [Reads, Monitor, durable(&it.client_id, &it.name), Master, Slow, view()]
             PurgeDurable purge_durable own_purge_durable(wire::PurgeDurableRequest) -> wire::PurgeDurableResponse
@@ -143,21 +143,21 @@ macro_rules! calls {
 
             // MQTT.
             ListMqttSessions list_mqtt_sessions own_list_mqtt_sessions(wire::ListMqttSessionsRequest) -> wire::ListMqttSessionsResponse
-                [Views, Monitor, any(), Master, Slow, view()]
+                [Views, Monitor, filtered(), Master, Slow, view()]
             DeleteMqttSession delete_mqtt_session own_delete_mqtt_session(wire::DeleteMqttSessionRequest) -> wire::Affected
                 [Changes, Admin, session(&it.client_id), Master, Slow, once("delete MQTT session", TOUCHED, |done| done.count)]
             DeleteMqttSubscription delete_mqtt_subscription own_delete_mqtt_subscription(wire::DeleteMqttSubscriptionRequest) -> wire::Affected
                 [Changes, Admin, session(&it.client_id), Master, Slow,
                  once("delete durable subscription", format!("{} of {}", it.filter, it.client_id), |done| done.count)]
             ListRetained list_retained own_list_retained(wire::ListRetainedRequest) -> wire::ListRetainedResponse
-                [Reads, Monitor, any(), Master, Slow, view()]
+                [Reads, Monitor, filtered(), Master, Slow, view()]
             DeleteRetained delete_retained own_delete_retained(wire::DeleteRetainedRequest) -> wire::Affected
                 [Changes, Operator, inspect::retained_name(it).map_or_else(|_| any(), |name| named("topic", &name)), Master, Slow,
                  once("delete retained", format!("{}{}", it.topic, it.name), |done| done.count)]
 
             // The history of messages.
             ListHistories list_histories own_list_histories(wire::ListHistoriesRequest) -> wire::ListHistoriesResponse
-                [Views, Monitor, any(), Master, Slow, view()]
+                [Views, Monitor, filtered(), Master, Slow, view()]
             Restorable restorable own_restorable(wire::RestorableRequest) -> wire::RestorableResponse
                 [Views, Monitor, touched::restorable(it), Master, Slow, view()]
             ListHistory list_history own_list_history(wire::ListHistoryRequest) -> wire::ListHistoryResponse

@@ -44,6 +44,7 @@ pub(super) struct Row<C: Call> {
     pub(super) does: Does,
     /// The lowest role that may make the request.
     pub(super) role: Option<Role>,
+    /// Decides what the role `team` may do: see `team`.
     pub(super) touches: Vec<Touched>,
     pub(super) place: Place<C::Request>,
     pub(super) audit: Audit<C::Response>,
@@ -82,10 +83,17 @@ pub(super) fn dispatch<C: Call>(
     Box::pin(async move {
         let row = C::row(admin, &request);
         let object = row.audit.object.describe(&row.touches);
-        let change = admit(admin, row.does, row.role, row.audit.action, object)?;
+        let change = admit(
+            admin,
+            row.does,
+            row.role,
+            &row.touches,
+            row.audit.action,
+            object,
+        )?;
         let (admin, is_detached) = (admin.clone(), matches!(row.place, Place::SiteMaster));
         let work = Box::pin(async move {
-            let answer = answer::<C>(&admin, row.place, request).await;
+            let answer = answer::<C>(&admin, row.place, &row.touches, request).await;
             (row.audit.record)(&admin.shared.steps, change, answer.as_ref());
             answer
         });
@@ -101,6 +109,7 @@ fn admit(
     admin: &AdminHandle,
     does: Does,
     role: Option<Role>,
+    touches: &[Touched],
     action: &'static str,
     object: String,
 ) -> Result<Change, AdminError> {
@@ -115,6 +124,7 @@ fn admit(
     }
     if let Some(role) = role {
         admin.require(role, action, &object)?;
+        admin.require_own_names(does, touches, (action, &object))?;
     }
     if matches!(does, Does::Changes | Does::Sends | Does::Replays) {
         admin.require_genuine(action, &object)?;
@@ -125,9 +135,11 @@ fn admit(
 async fn answer<C: Call>(
     admin: &AdminHandle,
     place: Place<C::Request>,
+    touches: &[Touched],
     mut request: C::Request,
 ) -> Result<C::Response, AdminError> {
-    let master = match C::answer(admin, &request).await {
+    let own = admin.require_own_objects(touches);
+    let master = match own.and_then(|()| C::answer(admin, &request)).await {
         Err(AdminError::NotMaster(master)) if !matches!(place, Place::Receiver) => master,
         answer => return answer,
     };

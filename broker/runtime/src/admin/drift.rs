@@ -25,11 +25,11 @@ pub(super) fn digest(effective: &Effective, users: UsersSummary) -> AccessDigest
         let value = setting(key.name);
         match key.digest {
             Digest::NoDigest => {}
-            Digest::UsersIfSet(_) if value.is_empty() => {}
+            Digest::UsersIfSet(_) | Digest::RulesIfSet(_) if value.is_empty() => {}
             Digest::Users(position) | Digest::UsersIfSet(position) => {
                 logins.push((position, value));
             }
-            Digest::Rules(position) => rules.push((position, value)),
+            Digest::Rules(position) | Digest::RulesIfSet(position) => rules.push((position, value)),
             Digest::Policies(position) => policies.push((position, value)),
         }
     }

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 
 use futures::future::BoxFuture;
 use replicamq_config::{Config, Roles, Secret};
-use replicamq_core::Principal;
+use replicamq_core::{Permissions, Principal};
 use replicamq_transport::clock;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
@@ -34,6 +34,7 @@ struct Settings {
     /// The accepted tokens. The first is the one that this node sends.
     tokens: Vec<Secret>,
     roles: Roles,
+    permissions: Permissions,
     requires_login: bool,
     /// The token is also the password of the built-in user.
     token_login: bool,
@@ -49,6 +50,7 @@ impl Settings {
                 .cloned()
                 .collect(),
             roles: config.admin_access.roles.clone(),
+            permissions: config.permissions.clone(),
             requires_login: config.admin_access.requires_login,
             token_login: config.admin_token_login,
         })
@@ -127,7 +129,7 @@ impl Guard {
             }
             (true, false) => "The user is admin, and the password is the security token.",
             (false, true) => {
-                "Use an account whose group has a role in admin_groups, operator_groups or monitor_groups."
+                "Use an account whose group has a role in admin_groups, operator_groups, team_groups or monitor_groups."
             }
             (false, false) if self.token().is_some() => {
                 "No user can log in: define one, or set admin_token_login = true."
@@ -270,11 +272,17 @@ impl Guard {
 
     /// `None` for a console user without a role, who could otherwise send and receive through REST.
     fn caller(&self, operator: Operator, source: Source) -> Option<Caller> {
-        let roles = &self.settings().roles;
+        let Settings {
+            roles, permissions, ..
+        } = &*self.settings();
+        let groups = match &operator {
+            Operator::Console(user) => user.groups.clone(),
+            Operator::Shared(user) | Operator::Client(user) => user.groups.clone(),
+        };
         let (principal, role) = match operator {
             Operator::Console(user) => {
                 let role = Role::of(&user, roles)?;
-                // Permission rules name the groups of messaging users, which are unrelated to these.
+                // These groups give no rights to send or consume, even if a permission rule names them.
                 (Arc::new(Principal::user(&user.name, [""; 0])), Some(role))
             }
             Operator::Client(principal) => (principal, None),
@@ -283,6 +291,6 @@ impl Guard {
                 (principal, role)
             }
         };
-        Some(Caller::new(principal, role, Some(source.address)))
+        Some(Caller::new(principal, role, Some(source.address)).in_groups(groups, permissions))
     }
 }

@@ -21,6 +21,7 @@ impl AdminHandle {
                 0 => new_operation_number(),
                 given => given,
             },
+            team: self.caller.team().cloned(),
         }
     }
 

@@ -2,21 +2,24 @@
 
 use std::fmt;
 
-use replicamq_core::Address;
+use replicamq_core::{Address, ConnectionId};
 use replicamq_proto::admin::v1 as wire;
 use replicamq_proto::archive::v1::{Target, TargetKind};
 
 /// A destination, or an object whose destinations the broker can look up.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Touched {
-    /// The request does not bound them, as with a list or a search.
+    /// The request does not bound them, so a team's operator may not make it.
     Any,
+    /// The call itself skips those that the caller may not see, as a list or a search does.
+    Filtered,
     /// An address such as `/queue/orders` or `/temp-topic/reply`.
     Destination(String),
     Durable {
         client_id: String,
         name: String,
     },
+    Connection(ConnectionId),
     /// By its client id.
     MqttSession(String),
     /// By its id.
@@ -29,7 +32,8 @@ pub(super) enum Touched {
 impl fmt::Display for Touched {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Any => f.write_str("all"),
+            Self::Any | Self::Filtered => f.write_str("all"),
+            Self::Connection(id) => write!(f, "{}", id.0),
             Self::Durable { client_id, name } => write!(f, "{client_id}:{name}"),
             Self::Destination(name)
             | Self::MqttSession(name)
@@ -47,25 +51,36 @@ pub(super) fn any() -> Vec<Touched> {
     vec![Touched::Any]
 }
 
+pub(super) fn filtered() -> Vec<Touched> {
+    vec![Touched::Filtered]
+}
+
 pub(super) fn named(kind: &str, name: &str) -> Vec<Touched> {
     vec![Touched::Destination(format!("/{kind}/{name}"))]
 }
 
 /// For a filter, in which an empty name selects every destination.
-pub(super) fn named_or_any(kind: &str, name: &str) -> Vec<Touched> {
+pub(super) fn named_or(every: Vec<Touched>, kind: &str, name: &str) -> Vec<Touched> {
     if name.is_empty() {
-        any()
+        every
     } else {
         named(kind, name)
     }
 }
 
-/// For the name of a queue, or an address in any of its forms. A list or a wildcard may reach any destination.
+/// For the name of a queue, or an address in any of its forms. A list may reach any destination.
 pub(super) fn address(text: &str) -> Vec<Touched> {
     if let Some(name) = text.strip_prefix("temp-queue://") {
         return named("temp-queue", name);
     }
-    Address::parse(text, usize::MAX).map_or_else(|_| any(), |it| named(it.kind.as_str(), it.name))
+    match Address::parse_all(text, usize::MAX).as_deref() {
+        Ok([one]) if !text.contains(',') => named(one.kind.as_str(), one.name),
+        _ => any(),
+    }
+}
+
+pub(super) fn connection(id: u64) -> Vec<Touched> {
+    vec![Touched::Connection(ConnectionId(id))]
 }
 
 pub(super) fn durable(client_id: &str, name: &str) -> Vec<Touched> {
@@ -86,7 +101,8 @@ pub(super) fn operated(request: &wire::OperateRequest) -> Vec<Touched> {
         wire::QueueAction::DeleteDurable => return durable(&request.client_id, &request.queue),
         wire::QueueAction::Move | wire::QueueAction::Copy => address(&request.to),
         // Each message names its own origin.
-        wire::QueueAction::Retry | wire::QueueAction::Unspecified => any(),
+        wire::QueueAction::Retry => filtered(),
+        wire::QueueAction::Unspecified => any(),
         wire::QueueAction::DeleteMessages
         | wire::QueueAction::Pause
         | wire::QueueAction::Resume
@@ -104,6 +120,13 @@ pub(super) fn located(message: &wire::MessageLocator) -> Vec<Touched> {
         "history" => vec![Touched::HistoryEntry(message.position.clone())],
         _ => any(),
     }
+}
+
+/// The name of a topic that may be given as an address.
+pub(super) fn topic_name(text: &str) -> &str {
+    let prefixes = ["/topic/", "topic://"].into_iter();
+    let mut names = prefixes.filter_map(|prefix| text.strip_prefix(prefix));
+    names.next().unwrap_or(text)
 }
 
 pub(super) fn browsed_topic(request: &wire::BrowseTopicRequest) -> Vec<Touched> {
@@ -133,7 +156,7 @@ pub(super) fn restorable(request: &wire::RestorableRequest) -> Vec<Touched> {
     match (request.operation, request.is_durable) {
         (0, true) => durable(&request.client_id, &request.name),
         (0, false) => address(&request.name),
-        _ => any(),
+        _ => filtered(),
     }
 }
 

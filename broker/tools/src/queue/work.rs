@@ -272,7 +272,7 @@ impl Work {
         if tally.homeless > 0 {
             let left = tally.homeless;
             lines.push(format!(
-                "Skipped {left}: original-destination is missing, or no queue or subscription would get the message."
+                "Skipped {left}: original-destination is missing or belongs to another team, or no queue or subscription would get the message."
             ));
         }
         if tally.is_uncertain {

@@ -376,7 +376,11 @@ impl Broker {
                 message.destination.clone_from(to);
                 message
             }
-            Action::Retry => revived(message).ok_or(Homeless)?,
+            Action::Retry => {
+                let team = operation.operator.team.as_ref();
+                let is_allowed = |it: &Message| team.is_none_or(|own| own.has_all(&it.destination));
+                revived(message).filter(is_allowed).ok_or(Homeless)?
+            }
             Action::Delete
             | Action::Pause
             | Action::Resume

@@ -261,6 +261,10 @@ fn dead_letters_go_back_to_where_they_were_sent() {
         queue: "ActiveMQ.DLQ".to_owned(),
         ..operation(Action::Retry)
     };
+    let mut by_another_team = retry.clone();
+    by_another_team.operator.team = Some(crate::Team::default());
+    let progress = step(&mut harness, &by_another_team).unwrap();
+    assert_eq!((progress.done, progress.homeless), (0, 2));
     let progress = step(&mut harness, &retry).unwrap();
     assert_eq!((progress.done, progress.homeless), (1, 1));
     let again = harness.deliveries.pop_front().unwrap();

@@ -11,8 +11,8 @@ const OPERATION: u64 = 7;
 fn by_operator(action: Action) -> Operation {
     Operation {
         operator: Operator {
-            user: String::new(),
             operation: OPERATION,
+            ..Operator::default()
         },
         ..operation(action)
     }

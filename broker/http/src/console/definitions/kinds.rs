@@ -76,6 +76,7 @@ const RULE: &[Field] = &[
 const SETTINGS: &[Field] = &[
     field("admin_groups", "Admin role", Input::List, "Groups that may do everything on the admin port."),
     field("operator_groups", "Operator role", Input::List, "Groups that may read, send, move and delete messages."),
+    field("team_groups", "Team role", Input::List, "Groups that are operators of the destinations on which permission rules give them admin."),
     field("monitor_groups", "Monitor role", Input::List, "Groups that may view the broker, without message bodies."),
     field("user_roles", "Roles for messaging users", Input::Choice(&["true", "false"]), "If false, only console users have roles. The default is true."),
     field("require_login", "Require login", Input::Choice(&["true", "false"]), "By default, clients must log in once there is a user."),

@@ -19,14 +19,14 @@ impl Bridge {
     }
 }
 
-/// The bridges that forward messages from this broker, unless the pattern cannot match one.
+/// The bridges that forward messages from this broker, unless the pattern cannot match one. They belong to no team.
 pub(super) async fn find(
     admin: &AdminHandle,
     names: &Names,
     pattern: &ObjectName,
 ) -> Result<Vec<(ObjectName, Bridge)>, AdminError> {
     let keys = ["connector", "networkConnectorName", "networkBridge"];
-    if !pattern.may_match(&names.below(&[]), &keys) {
+    if admin.caller().team().is_some() || !pattern.may_match(&names.below(&[]), &keys) {
         return Ok(Vec::new());
     }
     let mut found = Vec::new();

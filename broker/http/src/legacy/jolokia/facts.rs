@@ -104,6 +104,7 @@ impl Facts {
                     let names = facts.destinations.entry(kind).or_default();
                     names.extend(all.into_iter().map(|one| one.name));
                 }
+                Need::Refusals if admin.caller().team().is_some() => {}
                 Need::Refusals => {
                     facts.connections_refused = admin.metrics().await?.connections_refused;
                 }

@@ -45,6 +45,7 @@ pub(super) fn read_first(
         let (mut both, roles) = (own.clone(), first.roles());
         both.admin_access.roles.admin.extend(roles.admin);
         both.admin_access.roles.operator.extend(roles.operator);
+        both.admin_access.roles.team.extend(roles.team);
         both.admin_access.roles.monitor.extend(roles.monitor);
         first = first.merged(&definitions_of(&both)?);
         tracing::info!("the first definitions include this node's own users, rules and policies");

@@ -6,7 +6,7 @@ use replicamq_core::Principal;
 use replicamq_proto::admin::v1::ForwardedCaller;
 
 use super::lockout::{clients_have_roles, issuers_with_roles};
-use crate::admin::{AdminHandle, Role, Source};
+use crate::admin::{AdminHandle, Caller, Role, Source};
 
 /// The values of `ForwardedCaller.login`.
 const BUILT_IN: &str = "built-in";
@@ -29,33 +29,41 @@ impl AdminHandle {
         }
     }
 
-    /// The caller's groups that have a role, without those from this node's definitions, which may be outdated.
+    /// The caller's groups that decide its role and its team, without those from this node's definitions, which may be outdated.
     pub(in crate::admin) async fn external_groups(&self) -> Vec<String> {
-        let principal = &self.caller.principal;
-        let listed = self.authenticator().listed_groups(&principal.name).await;
+        let caller = &self.caller;
+        let listed = self
+            .authenticator()
+            .listed_groups(&caller.principal.name)
+            .await;
         let config = self.current_config();
-        let mut groups: Vec<_> = config.admin_access.roles.groups().cloned().collect();
-        groups.retain(|group| principal.groups.contains(group) && !listed.contains(group));
-        groups
+        let mut groups = caller
+            .team()
+            .map(|_| config.permissions.admin_groups())
+            .unwrap_or_default();
+        groups.extend(config.admin_access.roles.groups());
+        groups.retain(|group| caller.groups.contains(*group) && !listed.contains(*group));
+        groups.into_iter().cloned().collect()
     }
 
-    /// The role of a user whose request a trusted node forwards. That node's definitions may be outdated or missing.
-    pub(in crate::admin) async fn forwarded_role(
+    /// Gives `acting` the role and the team of the user whose request a trusted node forwards. That node's definitions
+    /// may be outdated or missing.
+    pub(in crate::admin) async fn as_forwarded(
         &self,
+        mut acting: Caller,
         caller: &ForwardedCaller,
         source: Source,
-    ) -> Option<Role> {
+    ) -> Caller {
         let (claimed, effective) = (Role::named(&caller.role), self.effective());
-        if effective.basis.document().is_none() {
-            return claimed;
-        }
         let guard = &self.shared.guard;
         let listed = guard.authenticator.listed_groups(&caller.user).await;
-        let principal = Principal::user(&caller.user, caller.groups.iter().chain(&listed));
+        let mut principal = Principal::user(&caller.user, caller.groups.iter().chain(&listed));
         let config = &effective.config;
         let by_groups = Role::of(&principal, &config.admin_access.roles);
         let is_in_process = caller.address.parse::<std::net::SocketAddr>().is_err();
-        let own = if caller.login == BUILT_IN {
+        let own = if effective.basis.document().is_none() {
+            claimed
+        } else if caller.login == BUILT_IN {
             let has_default_login = guard.is_open() || !guard.authenticator.has_accounts();
             (is_in_process || guard.token().is_some() || has_default_login).then_some(Role::Admin)
         } else if caller.login == TOKEN {
@@ -65,9 +73,17 @@ impl AdminHandle {
                 clients_have_roles(config) && guard.authenticator.may_be_external(&caller.user)
             })
         } else {
-            guard.resume(principal, source).await?.0.role
+            let account = guard.resume(principal.clone(), source).await;
+            account.and_then(|(account, _)| {
+                principal.groups = account.groups;
+                account.role
+            })
         };
-        claimed.min(own)
+        acting.role = claimed
+            .zip(own)
+            .and_then(|(claimed, own)| claimed.common(own));
+        acting.via = Some(caller.node.clone());
+        acting.in_groups(principal.groups, &config.permissions)
     }
 
     /// Returns when the caller's login ends: its account or source is removed, its password, groups or role change, or its token

@@ -71,10 +71,8 @@ async fn caller(admin: &AdminHandle, parts: &Parts, source: Source) -> Result<Ca
         && is_member(admin, forwarded).await
     {
         let principal = Arc::new(Principal::user(&forwarded.user, [""; 0]));
-        let role = admin.forwarded_role(forwarded, source).await;
-        let mut caller = Caller::new(principal, role, forwarded.address.parse().ok());
-        caller.via = Some(forwarded.node.clone());
-        return Ok(caller);
+        let caller = Caller::new(principal, None, forwarded.address.parse().ok());
+        return Ok(admin.as_forwarded(caller, forwarded, source).await);
     }
     let authorization = parts.headers.get(AUTHORIZATION);
     if let Some((user, password)) =
@@ -132,15 +130,14 @@ fn refusal(error: &LoginError) -> Status {
 /// Applies the role of a forwarded request whose node is not known. Its claim of a user is not trusted.
 async fn narrowed(
     admin: &AdminHandle,
-    mut caller: Caller,
+    caller: Caller,
     forwarded: Option<ForwardedCaller>,
     source: Source,
 ) -> Caller {
-    if let Some(forwarded) = forwarded {
-        caller.role = admin.forwarded_role(&forwarded, source).await;
-        caller.via = Some(forwarded.node);
+    match forwarded {
+        Some(forwarded) => admin.as_forwarded(caller, &forwarded, source).await,
+        None => caller,
     }
-    caller
 }
 
 fn forwarded(parts: &Parts) -> Option<ForwardedCaller> {

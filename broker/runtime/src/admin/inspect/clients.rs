@@ -7,8 +7,8 @@ use replicamq_proto::admin::v1 as wire;
 
 use super::{TURN_ENTRIES_MAX, affected, answer, count, destination, required, searcher};
 use crate::admin::query::durable_cursor;
-use crate::admin::query::paging::{Page, visit_pages};
-use crate::admin::{AdminError, AdminHandle, convert};
+use crate::admin::query::paging::{Page, filtered_page, visit_pages};
+use crate::admin::{AdminError, AdminHandle, convert, touched};
 
 impl AdminHandle {
     pub(in crate::admin) async fn own_list_connections(
@@ -25,13 +25,15 @@ impl AdminHandle {
             .on_master(|it| Ok((it.rates().throttled(), it.unwritten())))
             .await?;
         let mut page = Page::new(request.offset, request.limit);
+        let sees = self.sees_peer();
         let visit = |it: ConnectionStatus| {
+            let is_visible = sees(&it.peer);
             let one = wire::ConnectionStatus {
                 is_throttled: throttled.contains(&it.id),
                 unwritten: unwritten.get(&it.id).copied().map_or(0, count),
                 ..connection(it)
             };
-            if is_found(&[&one.client_id, &one.user, &one.address]) {
+            if is_visible && is_found(&[&one.client_id, &one.user, &one.address]) {
                 page.add(|| one);
             }
         };
@@ -68,14 +70,24 @@ impl AdminHandle {
             destination: named.transpose()?,
             connection: (request.connection != 0).then_some(ConnectionId(request.connection)),
         };
+        let is_team = self.caller.team().is_some();
+        let sees = |one: &ConsumerStatus| {
+            !is_team
+                || !one.statistics.is_temporary
+                    && self.caller.sees_address(&one.destination.to_string())
+        };
         let (mut page, mut last) = (Page::new(request.offset, request.limit), None);
         loop {
             let filter = filter.clone();
             let next = self.query(move |broker| {
                 Ok(broker.consumers_after(&filter, last, TURN_ENTRIES_MAX)?)
             });
-            let next = next.await?;
-            for one in next.consumers {
+            let next = match next.await {
+                // Another team's connection has no visible consumers, and must look like a missing one.
+                Err(AdminError::NotFound(_)) if is_team && request.connection != 0 => break,
+                next => next?,
+            };
+            for one in next.consumers.into_iter().filter(sees) {
                 page.add(|| consumer(one));
             }
             last = next.last;
@@ -111,6 +123,16 @@ impl AdminHandle {
         last: Option<DurableStatus>,
         limit: usize,
     ) -> Result<Vec<wire::DurableStatus>, AdminError> {
+        let after = |last, limit| self.any_durables_after(last, limit);
+        let sees = |one: &wire::DurableStatus| self.caller.sees_address(&one.topics);
+        filtered_page((last, limit), after, durable_cursor, sees).await
+    }
+
+    async fn any_durables_after(
+        &self,
+        last: Option<DurableStatus>,
+        limit: usize,
+    ) -> Result<Vec<wire::DurableStatus>, AdminError> {
         self.query(move |broker| {
             let statuses = broker.durables_after(last.as_ref(), limit).into_iter();
             let detailed = statuses.map(|status| {
@@ -133,12 +155,10 @@ impl AdminHandle {
         &self,
         request: &wire::CreateDurableRequest,
     ) -> Result<wire::Affected, AdminError> {
-        let prefixes = ["/topic/", "topic://"].into_iter();
-        let mut names = prefixes.filter_map(|prefix| request.topic.strip_prefix(prefix));
         self.commit(Request::CreateDurable {
             client_id: required("client_id", &request.client_id)?,
             name: required("name", &request.name)?,
-            topic: required("topic", names.next().unwrap_or(&request.topic))?,
+            topic: required("topic", touched::topic_name(&request.topic))?,
             selector: request.selector.clone(),
         })
         .await

@@ -17,7 +17,9 @@ use replicamq_transport::clock;
 pub(in crate::admin) use self::change::history_audit;
 pub(super) use self::copy::queued;
 use self::filter::{Filter, parse_destination};
-use super::{STORED_PAGE_MAX, TURN_ENTRIES_MAX, mismatched, page, page_size, searcher};
+use super::{
+    STORED_PAGE_MAX, TURN_ENTRIES_MAX, mismatched, page, page_size, parse_cursor, searcher,
+};
 use crate::admin::query::all_pages;
 use crate::admin::{AdminError, AdminHandle, budget};
 
@@ -72,6 +74,15 @@ pub(super) async fn outline(
 }
 
 impl AdminHandle {
+    /// The address of the entry at this position, if there is one.
+    pub(in crate::admin) async fn history_destination(
+        &self,
+        position: &str,
+    ) -> Result<Option<String>, AdminError> {
+        let [position] = parse_cursor(position)?;
+        Ok(entry_at(self, position).await?.map(|it| it.destination))
+    }
+
     pub(in crate::admin) async fn own_find_message(
         &self,
         request: &wire::FindMessageRequest,
@@ -139,7 +150,11 @@ impl AdminHandle {
         })
         .await?;
         let is_found = searcher(&request.search);
-        all.retain(|it| it.entries > 0 && is_found(&[&it.destination]));
+        all.retain(|it| {
+            it.entries > 0
+                && is_found(&[&it.destination])
+                && self.caller.sees_address(&it.destination)
+        });
         let (shown, total) = page(all, request.offset, request.limit);
         let shown = shown.into_iter().map(|it| wire::DestinationHistory {
             destination: it.destination,
@@ -167,6 +182,9 @@ impl AdminHandle {
             predicted.map_err(|refusal| AdminError::Refused(refusal.to_string()))
         });
         let found = found.await?;
+        if !(found.destinations.iter()).all(|it| self.caller.sees_address(it)) {
+            return Ok(wire::RestorableResponse::default());
+        }
         Ok(wire::RestorableResponse {
             messages: found.messages,
             restorable: found.restorable,

@@ -20,6 +20,7 @@ impl AdminHandle {
     ) -> BoxFuture<'_, Result<Option<String>, AdminError>> {
         let all = Address::parse_all(addresses, usize::MAX).unwrap_or_default();
         let queues = all.iter().filter(|one| one.kind == DestinationKind::Queue);
+        let queues = queues.filter(|one| self.caller.sees("queue", one.name));
         let names: Vec<String> = queues.map(|one| one.name.to_owned()).collect();
         Box::pin(self.query(|broker| {
             let exists = |kind, name: &str| broker.has_destination(Address { kind, name });
@@ -36,7 +37,7 @@ impl AdminHandle {
         let name = managed_name(&request.kind, &request.name)?;
         self.request(Request::MarkUsed(name.clone())).await?;
         let found = self.query(move |broker| Ok(broker.managed_destination(&name)?));
-        Ok(status(found.await?, &request.kind))
+        Ok(self.managed_status(found.await?, &request.kind))
     }
 
     pub(in crate::admin) async fn own_list_managed(
@@ -52,8 +53,8 @@ impl AdminHandle {
         let is_found = searcher(&request.search);
         let mut page = Page::new(request.offset, request.limit);
         let visit = |one: DestinationDetails| {
-            if is_found(&[&one.status.name]) {
-                page.add(|| status(one, &request.kind));
+            if self.caller.sees(&request.kind, &one.status.name) && is_found(&[&one.status.name]) {
+                page.add(|| self.managed_status(one, &request.kind));
             }
         };
         visit_pages(after, visit).await?;
@@ -61,6 +62,18 @@ impl AdminHandle {
             destinations: page.entries,
             total: page.total,
         })
+    }
+
+    fn managed_status(&self, mut one: DestinationDetails, kind: &str) -> wire::DestinationStatus {
+        if let (Some(_), Some(statistics)) = (self.caller.team(), &mut one.statistics) {
+            // It is the usage of the whole broker.
+            statistics.temp_bytes = 0;
+        }
+        wire::DestinationStatus {
+            kind: kind.to_owned(),
+            stuck_ms: 0,
+            ..listed(one).0
+        }
     }
 
     pub(in crate::admin) async fn own_list_producers(
@@ -72,7 +85,13 @@ impl AdminHandle {
             self.query(move |broker| Ok(broker.producers_after(last, TURN_ENTRIES_MAX)))
         };
         let mut page = Page::new(request.offset, request.limit);
-        visit_pages(after, |one| page.add(|| producer(one))).await?;
+        let visit = |one| {
+            let one = producer(one);
+            if self.caller.sees(&one.kind, &one.name) {
+                page.add(|| one);
+            }
+        };
+        visit_pages(after, visit).await?;
         let (producers, total) = (page.entries, page.total);
         Ok(wire::ListProducersResponse { producers, total })
     }
@@ -169,14 +188,6 @@ pub(super) fn managed_name(kind_name: &str, name: &str) -> Result<ManagedName, A
         destination: Destination { kind, name },
         is_temporary: temporary.is_some(),
     })
-}
-
-fn status(one: DestinationDetails, kind: &str) -> wire::DestinationStatus {
-    wire::DestinationStatus {
-        kind: kind.to_owned(),
-        stuck_ms: 0,
-        ..listed(one).0
-    }
 }
 
 fn producer(status: ProducerStatus) -> wire::ProducerStatus {

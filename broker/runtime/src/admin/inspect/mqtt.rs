@@ -35,13 +35,15 @@ impl AdminHandle {
             });
             let (sessions, count) = turn.await?;
             last = sessions.last().map(|one| one.client_id.clone());
-            for one in sessions.into_iter().map(session) {
+            let sessions = sessions.into_iter().filter(|one| self.sees_session(one));
+            for one in sessions.map(session) {
                 let mut filters = one.subscriptions.iter().map(|each| &each.filter);
                 if is_found(&[&one.client_id, &one.user]) || filters.any(|text| is_found(&[text])) {
                     page.add(|| one);
                 }
             }
-            let knows_total = request.search.is_empty() && page.is_full();
+            let knows_total =
+                request.search.is_empty() && self.caller.team().is_none() && page.is_full();
             if knows_total || last.is_none() {
                 let total = if knows_total { count } else { page.total };
                 return Ok(wire::ListMqttSessionsResponse {
@@ -50,6 +52,17 @@ impl AdminHandle {
                 });
             }
         }
+    }
+
+    /// A session belongs to a team if it has subscriptions or a will, and all their topics do.
+    fn sees_session(&self, session: &SessionStatus) -> bool {
+        let Some(team) = self.caller.team() else {
+            return true;
+        };
+        let (subscriptions, will) = (&session.subscriptions, session.will_topic.as_deref());
+        (will.is_some() || !subscriptions.is_empty())
+            && will.is_none_or(|address| team.has_all(address))
+            && (subscriptions.iter()).all(|one| self.caller.sees("topic", &one.filter.pattern))
     }
 
     pub(in crate::admin) async fn own_list_retained(
@@ -80,7 +93,7 @@ impl AdminHandle {
             last = messages.last().map(|(name, ..)| name.clone());
             for (name, qos, message) in messages {
                 let topic = mqtt_names::topic(&format!("/topic/{name}"));
-                if is_found(&[&topic]) {
+                if self.caller.sees("topic", &name) && is_found(&[&topic]) {
                     page.add(|| wire::RetainedMessage {
                         topic,
                         name,
@@ -89,7 +102,8 @@ impl AdminHandle {
                     });
                 }
             }
-            let knows_total = request.search.is_empty() && page.is_full();
+            let knows_total =
+                request.search.is_empty() && self.caller.team().is_none() && page.is_full();
             if knows_total || last.is_none() {
                 let total = if knows_total { count } else { page.total };
                 return Ok(wire::ListRetainedResponse {

@@ -15,11 +15,38 @@ impl AdminHandle {
         &self,
         request: &wire::ListScheduledRequest,
     ) -> Result<wire::ListScheduledResponse, AdminError> {
+        let mut response = self.scheduled_page(request).await?;
+        if self.caller.team().is_some() {
+            response.total = self.count_own_jobs().await?;
+        }
+        Ok(response)
+    }
+
+    /// The jobs that the caller may see, among as many of the earliest as one call may read.
+    pub(in crate::admin) async fn count_own_jobs(&self) -> Result<u64, AdminError> {
+        let (mut next, mut count, mut scanned, mut bytes) = (Some((0, 0)), 0, 0, 0);
+        while let Some(from) = next.filter(|_| !is_scan_over(scanned, bytes)) {
+            let page = self.jobs(from, STORED_PAGE_MAX).await?;
+            scanned += page.jobs.len();
+            for job in &page.jobs {
+                bytes += job.message.encoded_len();
+                count += u64::from(self.caller.sees_address(&job.destination));
+            }
+            next = page.next;
+        }
+        Ok(count)
+    }
+
+    async fn scheduled_page(
+        &self,
+        request: &wire::ListScheduledRequest,
+    ) -> Result<wire::ListScheduledResponse, AdminError> {
         let mut from = parse_cursor::<2>(&request.from)?.into();
         let selector = self.parse_selector(&request.selector)?;
         let is_found = searcher(&request.search);
         let limit = page_size(request.limit, STORED_PAGE_MAX);
-        let is_filtered = selector.is_some() || !request.search.is_empty();
+        let is_filtered =
+            self.caller.team().is_some() || selector.is_some() || !request.search.is_empty();
         let jobs_max = if is_filtered { STORED_PAGE_MAX } else { limit };
         let mut response = wire::ListScheduledResponse::default();
         let (mut scanned, mut bytes) = (0, 0);
@@ -30,7 +57,8 @@ impl AdminHandle {
             for stored in page.jobs {
                 let (message, job) = (queued(&stored), job(stored));
                 bytes += message.bytes;
-                if !is_found(&[&job.id, &job.destination])
+                if !self.caller.sees_address(&job.destination)
+                    || !is_found(&[&job.id, &job.destination])
                     || !is_selected(selector.as_ref(), &message)
                 {
                     continue;
@@ -41,9 +69,7 @@ impl AdminHandle {
                 }
                 response.jobs.push(job);
             }
-            let is_over = response.jobs.len() == limit
-                || scanned >= SCAN_MESSAGES_MAX
-                || bytes >= SCAN_BYTES_MAX;
+            let is_over = response.jobs.len() == limit || is_scan_over(scanned, bytes);
             match page.next {
                 Some(next) if !is_over => from = next,
                 next => {
@@ -55,7 +81,7 @@ impl AdminHandle {
     }
 
     /// Searches the schedule from a position on. A repeated job only moves toward the end.
-    pub(super) async fn scheduled_message(
+    pub(in crate::admin) async fn scheduled_message(
         &self,
         id: &str,
         from: &str,
@@ -99,6 +125,10 @@ impl AdminHandle {
             affected => Ok(affected),
         }
     }
+}
+
+fn is_scan_over(jobs: usize, bytes: usize) -> bool {
+    jobs >= SCAN_MESSAGES_MAX || bytes >= SCAN_BYTES_MAX
 }
 
 pub(super) fn position((due_ms, number): (u64, u64)) -> String {

@@ -89,6 +89,7 @@ impl AdminHandle {
     /// This node's metrics.
     pub async fn metrics(&self) -> Result<NodeMetrics, AdminError> {
         self.require_role()?;
+        self.require_whole_broker("view", "the node's metrics")?;
         let request = wire::StatusRequest {
             local: true,
             with_durables: true,

@@ -50,6 +50,29 @@ where
     Ok(all)
 }
 
+/// Reads up to `limit` entries after `last` that pass `keep`. The page is shorter only at the end of the list.
+pub(in crate::admin) async fn filtered_page<C, T, F>(
+    (mut last, limit): (Option<C>, usize),
+    page_after: impl Fn(Option<C>, usize) -> F,
+    cursor: impl Fn(&T) -> C,
+    keep: impl Fn(&T) -> bool,
+) -> Result<Vec<T>, AdminError>
+where
+    F: Future<Output = Result<Vec<T>, AdminError>>,
+{
+    let (mut kept, mut wanted) = (Vec::new(), limit);
+    loop {
+        let page = page_after(last, wanted).await?;
+        let is_last = page.len() < wanted;
+        (last, wanted) = (page.last().map(&cursor), TURN_ENTRIES_MAX);
+        let missing = limit - kept.len();
+        kept.extend(page.into_iter().filter(&keep).take(missing));
+        if is_last || kept.len() == limit {
+            return Ok(kept);
+        }
+    }
+}
+
 /// One page of a list whose entries arrive in order.
 pub(in crate::admin) struct Page<T> {
     offset: u64,

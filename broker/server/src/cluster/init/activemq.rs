@@ -22,7 +22,7 @@ const OLD_BROKER: &str = "node hostname broker_name update_cluster_clients admin
 
 /// Keys and tables that become definitions.
 const DEFINED: &str = "user permission policy users_* groups_properties certificate_groups jasypt_* client_login \
-    anonymous_* admin_groups* operator_groups monitor_groups admin_realm admin_users_properties";
+    anonymous_* admin_groups* operator_groups team_groups monitor_groups admin_realm admin_users_properties";
 
 /// The old broker's certificate, which does not name the new hosts.
 const CERTIFICATE: &str = "tls_key*";

@@ -6,6 +6,7 @@ use crate::api::address::DestinationKind;
 use crate::api::admin::{
     ConnectionStatus, ConsumerFilter, ConsumerPage, ConsumerStatus, Destination, Failure,
 };
+use crate::api::command::Peer;
 use crate::api::ids::{ConnectionId, SubscriptionId};
 use crate::broker::Broker;
 use crate::selector::as_written;
@@ -44,6 +45,11 @@ impl Broker {
             }
         })
         .collect()
+    }
+
+    /// The client at the other end of an open connection.
+    pub fn peer(&self, id: ConnectionId) -> Option<&Peer> {
+        Some(&self.clients.connections[*self.clients.by_id.get(&id)?].peer)
     }
 
     /// Up to `most` consumers. Fails if the filter names something that does not exist.

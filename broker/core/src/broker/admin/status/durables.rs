@@ -49,6 +49,11 @@ impl Broker {
             .collect()
     }
 
+    /// The durable subscription with this client id and name.
+    pub fn durable_by_name(&self, name: &(String, String)) -> Option<DurableStatus> {
+        Some(self.durable_status(*self.durables.by_name.get(name)?))
+    }
+
     fn durable_status(&self, key: DurableKey) -> DurableStatus {
         match key {
             DurableKey::ToOne(key) => {

@@ -108,7 +108,8 @@ pub(super) async fn step(
         if let Stage::Done = stage {
             break String::new();
         }
-        if clock::now() >= deadline || search.is_full() {
+        // The cursor holds the name of the stage's queue or subscription.
+        if (clock::now() >= deadline || search.is_full()) && search.sees(&stage).await? {
             let cursor = Cursor {
                 stage,
                 began_ms,
@@ -122,12 +123,22 @@ pub(super) async fn step(
     let is_miss = next.is_empty() && !has_found;
     Ok(wire::FindMessageResponse {
         next,
-        searched: summary(search.examined, &totals) + if is_miss { UNRECORDED } else { "" },
+        searched: summary(
+            search.examined,
+            admin.caller.team().is_none().then_some(&totals),
+        ) + if is_miss { UNRECORDED } else { "" },
         copies: search.copies,
     })
 }
 
-fn summary(examined: u64, totals: &Totals) -> String {
+/// A team's operator gets no `totals`, which cover all destinations.
+fn summary(examined: u64, totals: Option<&Totals>) -> String {
+    let searched = format!(
+        "Searched {examined} message(s) in queues, durable subscriptions and the schedule."
+    );
+    let Some(totals) = totals else {
+        return searched;
+    };
     let age = Duration::from_secs(
         clock::unix_ms()
             .saturating_sub(totals.oldest_ms)
@@ -145,9 +156,7 @@ fn summary(examined: u64, totals: &Totals) -> String {
         .as_ref()
         .map(|it| format!(", but {it}"))
         .unwrap_or_default();
-    format!(
-        "Searched {examined} message(s) in queues, durable subscriptions and the schedule. {history}{shortfall}."
-    )
+    format!("{searched} {history}{shortfall}.")
 }
 
 fn locator(kind: &str, name: &str, position: String) -> wire::MessageLocator {
@@ -186,8 +195,29 @@ impl Search<'_> {
         ids(message).filter_map(form).min()
     }
 
+    /// False if the stage names a queue or subscription that the caller may not see.
+    async fn sees(&self, stage: &Stage) -> Result<bool, AdminError> {
+        match stage {
+            Stage::QueueAfter(name) | Stage::Queue(name, _) => {
+                // A name that does not exist is read as an address.
+                let caller = &self.admin.caller;
+                Ok(caller.sees("queue", name) && caller.sees_address(name))
+            }
+            Stage::DurableAfter(name) | Stage::Durable(name, _) => {
+                self.admin.sees_durable(name.clone()).await
+            }
+            Stage::History(_) | Stage::Schedule(_) | Stage::RecentHistory(_) | Stage::Done => {
+                Ok(true)
+            }
+        }
+    }
+
     async fn advance(&mut self, stage: Stage) -> Result<Stage, AdminError> {
+        let is_hidden =
+            matches!(stage, Stage::Queue(..) | Stage::Durable(..)) && !self.sees(&stage).await?;
         Ok(match stage {
+            Stage::Queue(name, _) if is_hidden => Stage::QueueAfter(name),
+            Stage::Durable(name, _) if is_hidden => Stage::DurableAfter(name),
             Stage::History(from) => self
                 .history(from, false)
                 .await?
@@ -236,6 +266,7 @@ impl Search<'_> {
                 return Ok(Some(position));
             }
             if let Some(found) = entry_at(self.admin, position).await?
+                && self.admin.caller.sees_address(&found.destination)
                 && (found.entry.ending.time_ms >= self.began_ms) == is_recent
                 && self.first_form_in(&found.entry.message) == Some(self.form)
             {
@@ -250,7 +281,7 @@ impl Search<'_> {
         let page = self.admin.jobs(from, STORED_PAGE_MAX).await?;
         for job in page.jobs {
             let one = scheduled::queued(&job);
-            if self.examine(&one) {
+            if self.admin.caller.sees_address(&job.destination) && self.examine(&one) {
                 let locator = locator(
                     "scheduled",
                     &job.id,
