@@ -3,9 +3,9 @@
 # Every target of this file that compiles the workspace is listed here, or depends on one that does.
 bench-core bench-codec bench-embedded: claim-build-directory
 
-bench instructions figures-failover figures-history figures-mass-events: BIN = $(RELEASE_BIN)
+bench instructions figures-failover figures-history figures-mass-events figures-neighbours: BIN = $(RELEASE_BIN)
 bench: DEPS = $(or $(filter shared postgres mariadb,$(patsubst journal,postgres,$(LOCAL_STORE))),demo)
-figures-stores figures-kubernetes figures-failover figures-history figures-mass-events figures-budget: DEPS = tests
+figures-stores figures-kubernetes figures-failover figures-history figures-mass-events figures-neighbours figures-budget: DEPS = tests
 benchmarks figures-protocols: DEPS = figures
 instructions: DEPS = instructions
 
@@ -61,6 +61,11 @@ figures-failover: deps build ## the recovery times of 2,000 clients, and a Sprin
 .PHONY: figures-mass-events
 figures-mass-events: deps build ## the cost of up to a million redeliveries, due jobs or expiries at once (BENCH="--postgres --only schedule")
 	@$(PYTHON) tests/benchmarks/mass_events $(BENCH)
+
+.PHONY: figures-neighbours
+figures-neighbours: deps build ## a quiet application's latency beside bad neighbours, also on ActiveMQ 6 and RabbitMQ (BENCH="--brokers replicamq")
+	@deploy/deps figures
+	$(PYTHON) tests/benchmarks/neighbours/run $(BENCH)
 
 .PHONY: figures-history
 figures-history: deps build ## the cost of history and tracing, and the time of a look-up (BENCH="--entries 100000")

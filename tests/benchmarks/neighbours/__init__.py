@@ -1,0 +1,1 @@
+"""One quiet application beside one bad neighbour at a time."""
