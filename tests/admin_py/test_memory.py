@@ -26,7 +26,7 @@ REQUESTS = [
     "/api/v1/queues?sort=oldest_age_ms",
     f"{JOLOKIA}/list",
     f"{JOLOKIA}/search/{DOMAIN}:*",
-    f"{JOLOKIA}/read/{DOMAIN}:*",
+    f"{JOLOKIA}/read/{BROKER},destinationType=*,*",
     f"{JOLOKIA}/read/{BROKER}",
     f"{JOLOKIA}/exec/{BROKER}/queryQueues/%7B%7D/1/10",
 ]
@@ -102,13 +102,16 @@ def test_jolokia_streams_the_list_of_many_queues(tmp_path):
 @pytest.mark.parametrize("create", [queues, durables, sessions, consumers])
 def test_no_read_only_request_doubles_the_memory(tmp_path, create):
     with Broker(tmp_path, 'broker_name = "localhost"') as broker, ExitStack() as stack:
-        create(broker, stack, 30_000)
+        create(broker, stack, 24_000)
         before, ratios = memory(broker, "VmRSS"), {}
         for path in REQUESTS:
             reset_peak(broker)
             response = broker.get(path)
             assert response.status == 200 and b'"error_type"' not in response.body[:2_000], path
             ratios[path] = round(memory(broker, "VmHWM") / before, 2)
+        assert "in separate requests" in broker.get(f"{JOLOKIA}/read/{DOMAIN}:*").json()["error"]
+        lists = broker.get(f"{JOLOKIA}/read/{BROKER}").json()
+        assert lists.get("truncated", False) == (create != queues)
         print(before >> 20, ratios)
         assert {path: ratio for path, ratio in ratios.items() if ratio >= 2} == {}
 

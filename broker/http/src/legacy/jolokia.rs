@@ -216,8 +216,8 @@ async fn perform(admin: &AdminHandle, request: &Request) -> Result<Answer<Text>,
         }
         Command::Read(name, wanted) => read::read(admin, name, wanted, options).await?,
         Command::Search(pattern) => {
-            let beans = beans::find(admin, pattern).await?;
-            Answer::complete(beans.iter().map(|bean| options.spell(&bean.name)).collect())
+            let found = beans::find_names(admin, pattern, options).await?;
+            Answer::complete(found.into_iter().map(|(name, _)| name).collect())
         }
         Command::Exec(call) => exec::exec(admin, call).await?,
         Command::Version => Answer::complete(version(admin)),

@@ -6,14 +6,22 @@ use replicamq_proto::admin::v1 as wire;
 /// Most brokers need one call for a list, and the answer stays below the limit for forwarding.
 const PAGE: u32 = 50_000;
 
+/// A copy of more consumers or producers would take more memory than the whole broker.
+const CLIENTS_MAX: u64 = 200_000;
+
 /// Repeats a call with growing offsets until it has returned every item.
 macro_rules! all_pages {
-    ($admin:ident.$call:ident($request:expr).$items:ident) => {{
+    ($admin:ident.$call:ident($request:expr).$items:ident $(, $most:expr)?) => {{
         let mut request = $request;
         request.limit = PAGE;
         let mut all = Vec::new();
         loop {
             let page = $admin.$call(request.clone()).await?;
+            $(if page.total > $most {
+                let (most, items) = ($most, stringify!($items));
+                let reason = format!("there are more than {most} {items}: list them with /api/v1");
+                break Err(AdminError::Invalid(reason));
+            })?
             request.offset += page.$items.len() as u64;
             let is_last = page.$items.is_empty() || request.offset >= page.total;
             all.extend(page.$items);
@@ -55,7 +63,7 @@ pub(super) async fn producers(
     admin: &AdminHandle,
 ) -> Result<Vec<wire::ProducerStatus>, AdminError> {
     let request = wire::ListProducersRequest::default();
-    all_pages!(admin.list_producers(request).producers)
+    all_pages!(admin.list_producers(request).producers, CLIENTS_MAX)
 }
 
 pub(super) async fn mqtt_sessions(
@@ -73,7 +81,7 @@ pub(super) async fn consumers(
     admin: &AdminHandle,
     filter: wire::ListConsumersRequest,
 ) -> Result<Vec<wire::ConsumerStatus>, AdminError> {
-    all_pages!(admin.list_consumers(filter).consumers)
+    all_pages!(admin.list_consumers(filter).consumers, CLIENTS_MAX)
 }
 
 /// `search` is a part of the client id, the name or the topics.

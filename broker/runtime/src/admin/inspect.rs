@@ -36,7 +36,7 @@ pub(super) use self::history::history_audit;
 pub(super) use self::message::BodyStream;
 pub(super) use self::mqtt::retained_name;
 pub(super) use super::query::paging::page_size;
-use super::query::paging::{PAGE_DEFAULT, Page, TURN_ENTRIES_MAX};
+use super::query::paging::{PAGE_DEFAULT, TURN_ENTRIES_MAX};
 use super::{AdminError, AdminHandle};
 
 /// The page size of lists that are read from the store.
@@ -162,15 +162,6 @@ fn parse_cursor<const N: usize>(text: &str) -> Result<[u64; N], AdminError> {
         })?;
     }
     Ok(numbers)
-}
-
-/// One page of a list, and the length of the list.
-fn page<T>(all: Vec<T>, offset: u64, limit: u32) -> (Vec<T>, u64) {
-    let mut page = Page::new(offset, limit);
-    for one in all {
-        page.add(|| one);
-    }
-    (page.entries, page.total)
 }
 
 /// Tests whether one of some texts contains `search`, ignoring case.

@@ -6,8 +6,7 @@ use futures::future::BoxFuture;
 use replicamq_core::{DestinationStatus, DurableStatus};
 use replicamq_proto::admin::v1 as wire;
 
-use self::paging::TURN_ENTRIES_MAX;
-pub(super) use self::paging::all_pages;
+use self::paging::{TURN_ENTRIES_MAX, all_pages};
 use super::calls::rpc;
 use super::forward::{forward, no_answer};
 use super::monitor::Elections;

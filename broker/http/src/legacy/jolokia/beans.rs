@@ -12,6 +12,7 @@ use super::bridges::{self, Bridge};
 use super::destinations::{self, KINDS};
 use super::failure::Failure;
 use super::name::ObjectName;
+use super::request::Options;
 use super::subscribers::{self, Subscriber};
 use crate::legacy::lists;
 
@@ -19,6 +20,9 @@ pub(super) const DOMAIN: &str = "org.apache.activemq";
 
 /// A request that finds more beans reserves memory for its response.
 const SMALL_BEANS_MAX: usize = 500;
+
+/// The bean of a subscriber, producer or connection takes more memory than the broker needs for the object itself.
+const CLIENT_BEANS_MAX: usize = 50_000;
 
 const SUBSCRIBER_KEYS: [&str; 4] = [
     "destinationType",
@@ -223,13 +227,48 @@ pub(super) fn activemq_url(connector: &str, url: &str) -> String {
     }
 }
 
-/// The beans that match. It asks the broker only for the kinds of objects that can.
+/// The beans that match.
 pub(super) async fn find(admin: &AdminHandle, pattern: &ObjectName) -> Result<Vec<Bean>, Failure> {
-    let names = Names::new(admin);
+    let (mut found, mut of_clients) = (Vec::new(), 0);
+    let keep = |bean: Bean| {
+        of_clients += usize::from(!matches!(bean.subject, Subject::Destination(_)));
+        if of_clients <= CLIENT_BEANS_MAX {
+            found.push(bean);
+        }
+    };
+    visit(admin, pattern, keep).await?;
+    if of_clients > CLIENT_BEANS_MAX {
+        return Err(Failure::invalid(format!(
+            "{pattern} matches more than {CLIENT_BEANS_MAX} MBeans besides queues and topics: narrow the pattern"
+        )));
+    }
+    Ok(found)
+}
+
+/// The names of the beans that match, with their classes.
+pub(super) async fn find_names(
+    admin: &AdminHandle,
+    pattern: &ObjectName,
+    options: &Options,
+) -> Result<Vec<(String, Class)>, Failure> {
     let mut found = Vec::new();
+    let keep = |bean: Bean| found.push((options.spell(&bean.name), bean.class));
+    visit(admin, pattern, keep).await?;
+    Ok(found)
+}
+
+/// It asks the broker only for the kinds of objects that can match.
+async fn visit(
+    admin: &AdminHandle,
+    pattern: &ObjectName,
+    mut keep: impl FnMut(Bean),
+) -> Result<(), Failure> {
+    let names = Names::new(admin);
+    let mut count = 0;
     let mut add = |name: ObjectName, class, subject| {
         if pattern.matches(&name) {
-            found.push(Bean {
+            count += 1;
+            keep(Bean {
                 name,
                 class,
                 subject,
@@ -288,10 +327,10 @@ pub(super) async fn find(admin: &AdminHandle, pattern: &ObjectName) -> Result<Ve
     for (name, one) in bridges::find(admin, &names, pattern).await? {
         add(name, Class::NetworkBridge, Subject::Bridge(one.into()));
     }
-    if found.len() > SMALL_BEANS_MAX {
+    if count > SMALL_BEANS_MAX {
         budget::reserve_response(usize::MAX).await;
     }
-    Ok(found)
+    Ok(())
 }
 
 /// The bean of a name that is no pattern.

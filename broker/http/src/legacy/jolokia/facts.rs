@@ -17,6 +17,9 @@ use crate::legacy::lists;
 /// The message groups of one queue whose names the broker keeps. The queue may have more.
 const NAMED_GROUPS_MAX: usize = 1_024;
 
+/// The subscribers or producers that one attribute lists.
+const REFERENCES_MAX: usize = 10_000;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Need {
     Nothing,
@@ -158,9 +161,11 @@ impl Facts {
         }
     }
 
+    /// Whether a list in a value may be incomplete.
     pub(super) fn is_truncated(&self) -> bool {
         let mut lists = self.groups.values();
         lists.any(|groups| groups.len() >= NAMED_GROUPS_MAX)
+            || self.subscribers.len().max(self.producers.len()) > REFERENCES_MAX
     }
 
     pub(super) fn groups_of(&self, queue: &wire::DestinationStatus) -> Value {
@@ -179,7 +184,8 @@ impl Facts {
 
     pub(super) fn producers_where(&self, test: impl Fn(&wire::ProducerStatus) -> bool) -> Value {
         let all = self.producers.iter().filter(|one| test(one));
-        all.map(|one| reference(&self.names.producer(one)))
+        all.take(REFERENCES_MAX)
+            .map(|one| reference(&self.names.producer(one)))
             .collect()
     }
 
@@ -239,6 +245,7 @@ impl Facts {
 
     fn references<'a>(&self, subscribers: impl Iterator<Item = &'a Subscriber>) -> Value {
         subscribers
+            .take(REFERENCES_MAX)
             .map(|one| reference(&self.names.subscriber(one)))
             .collect()
     }

@@ -47,11 +47,7 @@ async fn domain(
     depth: usize,
     options: &Options,
 ) -> Result<Text, Failure> {
-    let found = beans::find(admin, pattern).await?;
-    let classes: BTreeMap<_, _> = found
-        .into_iter()
-        .map(|bean| (options.spell(&bean.name), bean.class))
-        .collect();
+    let classes = BTreeMap::from_iter(beans::find_names(admin, pattern, options).await?);
     let mut descriptions = BTreeMap::new();
     let count = classes.len();
     let entries = classes.into_iter().map(move |(name, class)| {

@@ -6,13 +6,16 @@ use replicamq::host::AdminHandle;
 use serde_json::{Map, Value};
 
 use super::attributes::{self, Attribute};
-use super::beans::{self, Bean, Subject};
+use super::beans::{self, Bean, Class, Subject};
 use super::facts::{Facts, Need};
 use super::failure::Failure;
 use super::name::ObjectName;
 use super::request::{Options, Request, Wanted};
 use super::text::Text;
 use super::{Answer, limited, path};
+
+/// The broker's own attributes list most other beans again, which would take twice their memory.
+const BEANS_WITH_BROKER_MAX: usize = 10_000;
 
 pub(super) async fn read(
     admin: &AdminHandle,
@@ -60,6 +63,15 @@ pub(super) async fn read_pattern(
         let names = wanted.names().join(", ");
         return Err(Failure::invalid(format!(
             "No matching attributes [{names}] found on MBeans {pattern}"
+        )));
+    }
+    let lists_others = |one: &Attribute| matches!(one.2, Need::Destinations(_) | Need::Subscribers);
+    if beans.len() > BEANS_WITH_BROKER_MAX
+        && beans[0].class == Class::Broker
+        && selected(&beans[0], wanted).any(lists_others)
+    {
+        return Err(Failure::invalid(format!(
+            "{pattern} matches the broker and more than {BEANS_WITH_BROKER_MAX} other MBeans: read them in separate requests"
         )));
     }
     let facts = facts(admin, &beans, wanted).await?;

@@ -17,10 +17,8 @@ use replicamq_transport::clock;
 pub(in crate::admin) use self::change::history_audit;
 pub(super) use self::copy::queued;
 use self::filter::{Filter, parse_destination};
-use super::{
-    STORED_PAGE_MAX, TURN_ENTRIES_MAX, mismatched, page, page_size, parse_cursor, searcher,
-};
-use crate::admin::query::all_pages;
+use super::{STORED_PAGE_MAX, TURN_ENTRIES_MAX, mismatched, page_size, parse_cursor, searcher};
+use crate::admin::query::paging::{self, visit_pages};
 use crate::admin::{AdminError, AdminHandle, budget};
 
 /// A call starts no further read after this time.
@@ -144,27 +142,29 @@ impl AdminHandle {
         &self,
         request: &wire::ListHistoriesRequest,
     ) -> Result<wire::ListHistoriesResponse, AdminError> {
-        let mut all = all_pages(|last: Option<Summary>| {
+        let after = |last: Option<Summary>| {
             let last = last.map(|it| it.destination).unwrap_or_default();
             self.query(move |it| Ok(it.history_summaries(&last, TURN_ENTRIES_MAX)))
-        })
-        .await?;
+        };
         let is_found = searcher(&request.search);
-        all.retain(|it| {
-            it.entries > 0
+        let mut page = paging::Page::new(request.offset, request.limit);
+        let visit = |it: Summary| {
+            if it.entries > 0
                 && is_found(&[&it.destination])
                 && self.caller.sees_address(&it.destination)
-        });
-        let (shown, total) = page(all, request.offset, request.limit);
-        let shown = shown.into_iter().map(|it| wire::DestinationHistory {
-            destination: it.destination,
-            entries: it.entries,
-            bytes: it.bytes,
-            oldest_ms: it.oldest_ms,
-        });
+            {
+                page.add(|| wire::DestinationHistory {
+                    destination: it.destination,
+                    entries: it.entries,
+                    bytes: it.bytes,
+                    oldest_ms: it.oldest_ms,
+                });
+            }
+        };
+        visit_pages(after, visit).await?;
         Ok(wire::ListHistoriesResponse {
-            destinations: shown.collect(),
-            total,
+            destinations: page.entries,
+            total: page.total,
         })
     }
 
