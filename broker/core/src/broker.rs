@@ -63,6 +63,7 @@ mod body;
 mod boot;
 mod commit;
 mod connector;
+mod deferred;
 mod destinations;
 mod history;
 mod identity;
@@ -199,7 +200,7 @@ impl Broker {
         now_ms: u64,
         effects: &mut Vec<Effect>,
     ) {
-        self.now_ms = now_ms;
+        self.begin_step(now_ms);
         if let Some(command) = self.transfer(connection, command, effects)
             && let Some(command) = self.line_up(connection, command, effects)
         {

@@ -78,4 +78,5 @@ pub use state::spans::{Span, SpanStage};
 pub use state::transaction::branch::BranchStatus;
 pub use util::surrogates::join_surrogates;
 pub use util::time_zone::TimeZone;
+pub use util::work::{WorkAudit, WorkBudget};
 pub use util::{modified_utf8, xml};

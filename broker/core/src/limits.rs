@@ -32,6 +32,9 @@ pub struct Limits {
     /// Over all subscriptions to several destinations, of how many they are: one to a wildcard counts for each
     /// queue and topic that matches.
     pub joins_max: usize,
+    /// Those of them that read a queue or a durable subscription, which take much more memory. One with a selector counts
+    /// four times. New consumers may use three quarters, so that producers can still create queues.
+    pub members_max: usize,
     /// Open transactions of one connection. What they cost counts for `transactions_bytes_max`.
     pub connection_transactions_max: usize,
     /// Bytes of deliveries that one connection has not yet acknowledged, without those that its client says
@@ -112,8 +115,7 @@ pub struct Limits {
     pub groups_max: usize,
     /// The same over all queues: one that has none may have one. Each costs about 80 bytes of memory.
     pub groups_in_all_max: usize,
-    /// Bytes of the selectors of all subscriptions, connected or not, as they are written. What they cost is a
-    /// multiple of that: see [`SELECTOR_BYTES_MAX`](crate::SELECTOR_BYTES_MAX).
+    /// The memory of the selectors of all subscriptions, connected or not.
     pub selectors_bytes_max: usize,
     /// Bytes of the messages that one topic keeps for retroactive consumers.
     pub topic_recovery_bytes_max: usize,
@@ -188,6 +190,7 @@ impl Default for Limits {
             connection_producers_max: 10_000,
             connection_temporaries_max: 50_000,
             joins_max: 2_000_000,
+            members_max: 400_000,
             connection_transactions_max: 10_000,
             connection_outstanding_bytes_max: 16 << 20,
             outstanding_bytes_max: 256 << 20,
@@ -221,7 +224,7 @@ impl Default for Limits {
             waiting_memory_bytes: 16 << 20,
             groups_max: 65_536,
             groups_in_all_max: 1_000_000,
-            selectors_bytes_max: 16 << 20,
+            selectors_bytes_max: 64 << 20,
             topic_recovery_bytes_max: 4 << 20,
             recovery_bytes_max: 64 << 20,
             retained_bytes_max: 256 << 20,

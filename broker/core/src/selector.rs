@@ -43,9 +43,11 @@ mod identifier;
 mod lexer;
 mod like;
 pub(crate) mod limits;
+mod list;
 mod message;
 mod number;
 mod parser;
+mod size;
 mod value;
 
 #[cfg(test)]
@@ -60,9 +62,11 @@ use replicamq_proto::store::v1::Message;
 use crate::compatibility::{Compatibility, Difference};
 use crate::message::provenance::Provenance;
 use crate::selector::limits::SELECTOR_BYTES_MAX;
+use crate::util::work;
 use evaluate::Evaluation;
 use expression::Expression;
 use parser::Parser;
+use size::Size;
 
 pub(crate) use crossing::{Crossing, LocalSelector, Replay};
 pub(crate) use error::SelectorError;
@@ -80,6 +84,16 @@ const PREFIXES: [(&str, StringNumbers); 2] = [
     ("no_convert_string_expressions:", StringNumbers::Keep),
 ];
 
+/// The work of parsing one byte, and of evaluating one node of the tree.
+const BYTE_WORK: u64 = 20;
+const NODE_WORK: u64 = 15;
+
+/// The memory of a short condition, which the limit on subscriptions bounds.
+const SHORT_TREE_BYTES: usize = 256;
+
+/// The longest header name and value together that an index keeps a copy of.
+const INDEXED_BYTES_MAX: usize = 512;
+
 /// What a text is where a number or a boolean is on the other side.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StringNumbers {
@@ -96,6 +110,7 @@ pub struct Selector {
     strings: StringNumbers,
     dialect: Compatibility,
     condition: Expression,
+    size: Size,
     /// Messages with one of these marks in `client_id` never match.
     excluded_origins: Vec<String>,
     /// Only messages that may cross this bridge match.
@@ -126,12 +141,14 @@ impl Selector {
         if text[start..].trim().is_empty() {
             return Ok(None);
         }
+        work::charge(text.len() as u64 * BYTE_WORK);
         let condition = Parser::parse(text, start, dialect)
             .map_err(|place| SelectorError::at(text, start, place))?;
         Ok(Some(Self {
             text: text.to_owned(),
             strings,
             dialect,
+            size: Size::of(&condition),
             condition,
             excluded_origins: Vec::new(),
             crossing: None,
@@ -156,6 +173,8 @@ impl Selector {
         {
             return false;
         }
+        let fields = 2 * message.headers.len() + message.properties.len() / 8;
+        work::charge(self.work() + self.size.lookups * fields as u64);
         let has_other = Cell::new(false);
         let is_true = self.matches(&|identifier| {
             let value = message_value(message, redelivery, identifier);
@@ -165,6 +184,7 @@ impl Selector {
         if !has_other.get() {
             return is_true;
         }
+        work::charge(self.work() + work::VISIT);
         let copies = message::Copies::of(message);
         self.matches(&|identifier| {
             let text = copies.get(identifier).map(Value::Str);
@@ -175,7 +195,24 @@ impl Selector {
     /// A header or property, and the only text in it with which the condition can be true; none if
     /// there is no such one. Many selectors are quickly told apart by it.
     pub(crate) fn asked_text(&self) -> Option<(&Identifier, &str)> {
-        self.condition.asked_text()
+        self.condition.asked_text().filter(|(identifier, text)| {
+            let name_bytes = match identifier {
+                Identifier::Property(name) => name.len(),
+                Identifier::Header(_) => 0,
+            };
+            name_bytes + text.len() <= INDEXED_BYTES_MAX
+        })
+    }
+
+    /// The work of evaluating it for a message with a few short headers.
+    pub(crate) fn work(&self) -> u64 {
+        self.size.nodes * NODE_WORK
+    }
+
+    /// How many of `messages_max` messages one step can evaluate it for.
+    pub(crate) fn page_size(selector: Option<&Self>, messages_max: usize) -> usize {
+        let affordable = selector.and_then(|it| usize::try_from(work::STEP / it.work()).ok());
+        affordable.map_or(messages_max, |it| messages_max.min(it.max(1)))
     }
 
     /// The same condition, for messages that are from none of these origins. The first one must be
@@ -204,9 +241,11 @@ impl Selector {
         &self.text[..self.written_bytes]
     }
 
-    /// What it counts for the limit on all of them; nothing, if there is none.
+    /// The memory that counts towards the limit on all selectors: the text, and the tree unless it is short.
     pub(crate) fn bytes(selector: Option<&Arc<Self>>) -> usize {
-        selector.map_or(0, |selector| selector.text.len())
+        selector.map_or(0, |it| {
+            it.text.len() + it.size.bytes.saturating_sub(SHORT_TREE_BYTES)
+        })
     }
 
     pub(crate) fn is_activemq(&self) -> bool {

@@ -9,4 +9,5 @@ pub(crate) mod sequences;
 pub(crate) mod slab;
 pub(crate) mod surrogates;
 pub(crate) mod time_zone;
+pub(crate) mod work;
 pub mod xml;

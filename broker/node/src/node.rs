@@ -1,6 +1,7 @@
 //! The loop's body: events in, effects out, nothing else.
 
 mod admin;
+mod deferred;
 mod definitions;
 mod disk;
 mod format;
@@ -72,6 +73,9 @@ struct Open {
     /// taken from their queue while [`Node::accepts_commands`] says no.
     deferred: VecDeque<Deferred>,
     drain: Option<Drain>,
+    /// The broker's reads that wait for their turn, and the number of those at the store.
+    reads: VecDeque<LoadRequest>,
+    reading: usize,
 }
 
 #[derive(Debug)]
@@ -194,6 +198,7 @@ impl Node {
     /// unless nobody waits for it and it is young and small.
     pub fn seal(&mut self, now: Now, effects: &mut Vec<Effect>) {
         self.announce_service(now, effects);
+        self.continue_deferred(now, effects);
         if self.is_committing() {
             self.with_broker(Broker::continue_commit);
             self.pass_on(effects);
@@ -455,6 +460,8 @@ impl Node {
                     sealed_ms: 0,
                     deferred: VecDeque::new(),
                     drain: None,
+                    reads: VecDeque::new(),
+                    reading: 0,
                 }));
                 self.apply_cluster_format();
                 self.set_disk_shortage(self.disk_shortage);
@@ -482,7 +489,9 @@ impl Node {
                 self.boot_step(step, effects);
             }
             Service::Open(open) => {
+                open.reading -= 1;
                 open.deferred.push_back(Deferred::Loaded(page));
+                self.begin_reads(effects);
                 self.catch_up(now);
             }
         }
@@ -537,39 +546,15 @@ impl Node {
     fn pass_on(&mut self, effects: &mut Vec<Effect>) {
         let mut passed = std::mem::take(&mut self.broker_effects);
         for effect in passed.drain(..) {
-            let effect = match effect {
-                replicamq_core::Effect::Load(request) => {
-                    self.flush(effects);
-                    self.load(request)
+            match (effect, &mut self.service) {
+                (replicamq_core::Effect::Load(request), Service::Open(open)) => {
+                    open.reads.push_back(request);
+                    self.begin_reads(effects);
                 }
-                effect => Effect::Client(effect),
-            };
-            effects.push(effect);
+                (effect, _) => effects.push(Effect::Client(effect)),
+            }
         }
         self.broker_effects = passed;
-    }
-
-    /// What the broker knows to be committed is applied before it reads.
-    fn flush(&mut self, effects: &mut Vec<Effect>) {
-        let mut flushed = Vec::new();
-        self.quorum.flush(&mut flushed);
-        effects.extend(flushed.into_iter().map(Effect::Quorum));
-    }
-
-    /// A read whose answer cannot be mistaken for one to an earlier mastership's.
-    fn load(&mut self, request: LoadRequest) -> Effect {
-        self.load_for(self.boots, request)
-    }
-
-    fn load_for(&mut self, owner: u64, mut request: LoadRequest) -> Effect {
-        self.loads += 1;
-        self.quorum.store_owes(self.loads);
-        assert!(
-            request.token >> TOKEN_BITS == 0,
-            "the broker's tokens are small"
-        );
-        request.token |= owner << TOKEN_BITS;
-        Effect::Load(request)
     }
 }
 

@@ -5,6 +5,7 @@
 
 use std::collections::VecDeque;
 
+use replicamq_core::WorkAudit;
 use replicamq_node::{Effect, Event};
 use replicamq_quorum::Event::Tick;
 
@@ -130,7 +131,7 @@ impl World {
             }
             // What was meant for a stream that is gone goes out of the middle.
             let before = words(&effects);
-            process.node.step(event, now, &mut effects);
+            audited(|| process.node.step(event, now, &mut effects));
             let speaks = words(&effects) > before;
             self.checkers.leased(name, process, speaks, now_ms);
         }
@@ -150,12 +151,12 @@ impl World {
                     command,
                 };
                 let before = effects.len();
-                process.node.step(event, now, &mut effects);
+                audited(|| process.node.step(event, now, &mut effects));
                 let speaks = words(&effects[before..]) > 0;
                 self.checkers.leased(name, process, speaks, now_ms);
             }
         }
-        process.node.seal(now, &mut effects);
+        audited(|| process.node.seal(now, &mut effects));
         self.carry_out(node, life, &mut effects);
         self.effects = effects;
         self.effects.clear();
@@ -215,4 +216,11 @@ impl World {
 fn words(effects: &[Effect]) -> usize {
     let to_clients = |effect: &&Effect| matches!(effect, Effect::Client(_));
     effects.iter().filter(to_clients).count()
+}
+
+/// Fails if one step of a node does too much work.
+fn audited(step: impl FnOnce()) {
+    let audit = WorkAudit::begin();
+    step();
+    audit.end();
 }

@@ -1,6 +1,7 @@
 //! A destination as clients write it, parsed once into kind and name.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::fmt;
 
 use crate::api::refusal::Refusal;
@@ -39,7 +40,7 @@ pub struct Address<'a> {
 pub(crate) const ADVISORIES: &str = "ActiveMQ.Advisory.";
 
 /// Destinations in one list.
-const LISTED_MAX: usize = 100;
+const LISTED_MAX: usize = 1_000;
 
 const PREFIXES: [(&str, DestinationKind); 4] = [
     ("/queue/", DestinationKind::Queue),
@@ -74,10 +75,11 @@ impl<'a> Address<'a> {
         }
         let parts = text.split(',').map(str::trim);
         let mut all: Vec<Self> = Vec::new();
+        let mut seen = BTreeSet::new();
         for part in parts.filter(|part| !part.is_empty()) {
             let kind = all.first().map_or(DestinationKind::Queue, |one| one.kind);
             let address = Self::parse_part(part, kind, name_bytes_max)?;
-            if all.contains(&address) {
+            if !seen.insert((address.kind, address.name)) {
                 continue;
             }
             if all.len() >= LISTED_MAX {
@@ -254,7 +256,7 @@ mod tests {
         }
         assert!(all(" , ").unwrap_err().contains("empty"));
         let many: Vec<String> = (0..=LISTED_MAX).map(|number| number.to_string()).collect();
-        assert!(all(&many.join(",")).unwrap_err().contains("limit of 100"));
+        assert!(all(&many.join(",")).unwrap_err().contains("limit of 1000"));
     }
 
     #[test]

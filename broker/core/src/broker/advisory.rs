@@ -23,8 +23,9 @@ use crate::state::queue::feed::Owner;
 use crate::state::topic::Topic;
 use crate::state::transaction::Target;
 use crate::util::slab::Key;
+use crate::util::work;
 
-mod present;
+pub(super) mod present;
 pub(super) mod statistics;
 mod traffic;
 
@@ -173,23 +174,37 @@ impl Broker {
 
     /// The same of one that has just come.
     pub(in crate::broker) fn tell_new_consumer(&mut self, source: Source, key: Key<Subscription>) {
-        self.tell_of_consumer("Consumer", source, key);
+        self.tell_of_consumer(("Consumer", Change::Made), source, key);
+    }
+
+    /// The same of one that leaves this source before it ends.
+    pub(in crate::broker) fn tell_leaving_consumer(
+        &mut self,
+        source: Source,
+        key: Key<Subscription>,
+    ) {
+        self.tell_of_consumer(("Consumer", Change::Gone), source, key);
     }
 
     /// A subscriber of a topic begins to lose messages.
     pub(in crate::broker) fn tell_slow_consumer(&mut self, source: Source, key: Key<Subscription>) {
         let policy = self.advised_policy(source);
         if policy.is_some_and(|it| it.advisories.allows(Optional::SlowConsumer)) {
-            self.tell_of_consumer("SlowConsumer", source, key);
+            self.tell_of_consumer(("SlowConsumer", Change::Made), source, key);
         }
     }
 
-    fn tell_of_consumer(&mut self, subject: &str, source: Source, key: Key<Subscription>) {
+    fn tell_of_consumer(
+        &mut self,
+        (subject, change): (&str, Change),
+        source: Source,
+        key: Key<Subscription>,
+    ) {
         if self.is_advised()
             && let Some(about) = self.about(source)
         {
             let subscription = &self.clients.subscriptions[key];
-            let headers = self.of_consumer((source, &about), subscription, Change::Made);
+            let headers = self.of_consumer((source, &about), subscription, change);
             self.tell(&self.advisory_name(subject, &about), headers);
         }
     }
@@ -489,6 +504,7 @@ impl About {
 }
 
 fn message(topic: &str, mut headers: Vec<Header>) -> Message {
+    work::charge(work::MESSAGE);
     headers.insert(0, header("type", "Advisory"));
     Message {
         destination: format!("/topic/{topic}"),

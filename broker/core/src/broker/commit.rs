@@ -15,6 +15,7 @@ use crate::state::queue::feed::{Feed, Lane, Owner};
 use crate::state::topic::Topic;
 use crate::state::transaction::Target;
 use crate::util::slab::Key;
+use crate::util::work::WorkBudget;
 
 /// A batch must fit into the log, and one transaction may bring half of what does.
 pub(super) const BATCH_BYTES_ENOUGH: usize = 8 << 20;
@@ -83,7 +84,7 @@ impl Broker {
     /// Everything up to this entry of the log is committed, and will be
     /// applied before any later read.
     pub fn committed(&mut self, sequence: u64, now_ms: u64, effects: &mut Vec<Effect>) {
-        self.now_ms = now_ms;
+        self.begin_step(now_ms);
         self.outbox.commit(sequence);
         if self.limits.traces {
             self.spans.committed(self.outbox.committed(), now_ms);
@@ -102,17 +103,7 @@ impl Broker {
                     dispatched,
                     lowered,
                 } => self.feed_committed(feed, next, (dispatched, lowered), effects),
-                Touched::Topic(topic) => {
-                    let committed = self.outbox.committed();
-                    while let Some(publication) = self
-                        .topics
-                        .get_mut(topic)
-                        .and_then(|topic| topic.pop_committed(committed))
-                    {
-                        self.fan_out(topic, &publication, effects);
-                    }
-                    self.tell_ahead(topic, effects);
-                }
+                Touched::Topic(topic) => self.fan_out_committed(topic, effects),
             }
         }
         if self.is_committing() {
@@ -174,7 +165,7 @@ impl Broker {
         now_ms: u64,
         effects: &mut Vec<Effect>,
     ) {
-        self.now_ms = now_ms;
+        self.begin_step(now_ms);
         for (key, value) in &mut pairs {
             stamp::strip(key, value);
         }
@@ -226,16 +217,17 @@ impl Broker {
         let mut loaded = read(feed, pairs, &self.outbox.encoder.bodies);
         feed.suspend_sent_expiry(&mut loaded, self.limits.compatibility);
         let end = loaded.last().map(|(sequence, ..)| *sequence + 1);
+        let mut more = more.then(|| end.expect("the store says there is more but gives nothing"));
         if let Owner::Durable(durable) = &feed.owner {
             // Below it there are no marks any more, and those of one priority may be read from further
             // back than the others'.
             let lowest = feed.backlog.lowest(feed.next);
-            loaded.retain(|(sequence, _, message)| {
+            let unread = WorkBudget::default().retain(&mut loaded, |(sequence, _, message)| {
                 *sequence >= lowest && !durable.marks.contains(*sequence) && durable.wants(message)
             });
+            more = unread.map(|(sequence, ..)| sequence).or(more);
         }
-        let more = more.then(|| end.expect("the store says there is more but gives nothing"));
-        feed.loaded(lane, loaded, more, &mut self.memory);
+        feed.loaded(lane, (loaded, more), &self.limits, &mut self.memory);
         if let Owner::Durable(durable) = &feed.owner
             && durable.has_marks_below(feed.backlog.lowest(feed.next))
         {
@@ -245,7 +237,7 @@ impl Broker {
         feed.gone.read_ends(token, self.outbox.committed());
         if !is_batch_full && !feed.takes_all() && feed.may_expire(self.now_ms) {
             // It may have been read for this alone, and memory may soon be short again.
-            for entry in feed.expire(self.now_ms, &mut self.memory) {
+            for entry in feed.expire(self.now_ms, BATCH_BYTES_ENOUGH, &mut self.memory) {
                 self.expire(key, &entry);
             }
         }

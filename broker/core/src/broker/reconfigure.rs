@@ -30,7 +30,7 @@ impl Broker {
         if policies == self.limits.policies && permissions == self.limits.permissions {
             return;
         }
-        self.now_ms = now_ms;
+        self.begin_step(now_ms);
         self.history.is_enabled = policies.has_history();
         self.limits.policies = policies;
         self.limits.permissions = permissions;

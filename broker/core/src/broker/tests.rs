@@ -79,3 +79,4 @@ mod virtual_naming;
 mod virtual_topic;
 mod watermark;
 mod wildcard_queue;
+mod work;

@@ -1,5 +1,6 @@
 //! The condition on a message's broker path for crossing a network bridge.
 
+use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::fmt;
@@ -12,6 +13,12 @@ use super::{Selector, wants};
 /// The selector of a local consumer. It is ordered and printed by its text.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct LocalSelector(pub(crate) Arc<Selector>);
+
+impl Borrow<str> for LocalSelector {
+    fn borrow(&self) -> &str {
+        self.0.as_str()
+    }
+}
 
 impl Ord for LocalSelector {
     fn cmp(&self, other: &Self) -> Ordering {

@@ -1,12 +1,17 @@
 //! A selector's value for one message, in the three-valued logic of SQL: only ActiveMQ's string
 //! concatenation allocates.
 
+use std::cell::Cell;
+use std::collections::VecDeque;
+
 use super::StringNumbers;
 use super::expression::{Between, Comparison, Expression, In, Like};
 use super::identifier::Identifier;
+use super::limits::SELECTOR_SEARCHED_BYTES_MAX;
 use super::number::{Number, Operator};
 use super::value::Value;
 use crate::compatibility::{Compatibility, Difference};
+use crate::util::work;
 
 /// A longer concatenation is unknown.
 const JOINED_BYTES_MAX: usize = 64 << 10;
@@ -31,6 +36,7 @@ pub(super) struct Evaluation<'l, L> {
     strings: StringNumbers,
     dialect: Compatibility,
     lookup: &'l L,
+    searched_bytes: Cell<u64>,
 }
 
 /// Two values, made comparable.
@@ -49,6 +55,7 @@ impl<'l, 'v, L: Fn(&'v Identifier) -> Value<'v>> Evaluation<'l, L> {
             strings,
             dialect,
             lookup,
+            searched_bytes: Cell::new(0),
         }
     }
 
@@ -134,7 +141,7 @@ impl<'l, 'v, L: Fn(&'v Identifier) -> Value<'v>> Evaluation<'l, L> {
 
     /// AND, whose neutral condition is true, or OR, whose is false: the other one decides, whatever
     /// else is unknown.
-    fn all(&self, conditions: &'v [Expression], neutral: bool) -> Option<bool> {
+    fn all(&self, conditions: &'v VecDeque<Expression>, neutral: bool) -> Option<bool> {
         let mut result = Some(neutral);
         for condition in conditions {
             match self.truth(condition) {
@@ -181,31 +188,35 @@ impl<'l, 'v, L: Fn(&'v Identifier) -> Value<'v>> Evaluation<'l, L> {
     /// False, negated or not, if the list has nothing that is like the value; unknown in ActiveMQ's dialect.
     fn is_in(&self, list: &'v In) -> Option<bool> {
         let operand = self.operand(&list.value);
-        let value = operand.value();
-        let mut is_comparable = false;
-        for literal in &list.list {
-            let is_equal = match self.pair(value, literal.value()) {
-                Pair::Unknown => return None,
-                Pair::Numbers(left, right) => Comparison::Equal.holds(left.compare(right)),
-                Pair::Texts(left, right) => left == right,
-                Pair::Bools(..) | Pair::Unlike => continue,
-            };
-            if is_equal {
-                return Some(!list.negated);
+        let (value, set) = (operand.value(), &list.list);
+        let of_texts = match value {
+            Value::Null => return None,
+            Value::Str(text) => set.has_text(text),
+            Value::Bool(_) | Value::Long(_) | Value::Double(_) | Value::Other => {
+                let converted = set.converted.as_ref();
+                let converted = converted.filter(|_| self.strings == StringNumbers::Convert);
+                converted.and_then(|it| it.has_number(self.number(value)?))
             }
-            is_comparable = true;
+        };
+        let of_numbers = self.number(value).and_then(|it| set.has_number(it));
+        match of_texts.max(of_numbers) {
+            Some(is_found) => Some(is_found != list.negated),
+            None => (!self.dialect.selects(Difference::Selectors)).then_some(false),
         }
-        if !is_comparable && self.dialect.selects(Difference::Selectors) {
-            return None;
-        }
-        Some(is_comparable && list.negated)
     }
 
     /// False of what is no text. Only ActiveMQ's dialect negates that.
     fn is_like(&self, like: &'v Like) -> Option<bool> {
         match self.operand(&like.value).value() {
             Value::Null => None,
-            Value::Str(text) => Some(like.pattern.matches(text) != like.negated),
+            Value::Str(text) => {
+                let bytes = like.pattern.searched_bytes(text);
+                self.searched_bytes.update(|it| it + bytes);
+                (self.searched_bytes.get() <= SELECTOR_SEARCHED_BYTES_MAX).then(|| {
+                    work::charge(bytes / 2);
+                    like.pattern.matches(text) != like.negated
+                })
+            }
             Value::Bool(_) | Value::Long(_) | Value::Double(_) | Value::Other => {
                 Some(like.negated && self.dialect.selects(Difference::Selectors))
             }

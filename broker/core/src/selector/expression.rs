@@ -4,9 +4,11 @@
 //! no deeper than the parser allowed.
 
 use std::cmp::Ordering;
+use std::collections::VecDeque;
 
 use super::identifier::Identifier;
 use super::like::Pattern;
+use super::list::List;
 use super::number::{Number, Operator};
 use super::value::Value;
 
@@ -17,9 +19,9 @@ pub(super) enum Expression {
     Identifier(Identifier),
     Not(Box<Expression>),
     /// Two or more.
-    And(Box<[Expression]>),
+    And(VecDeque<Expression>),
     /// Two or more.
-    Or(Box<[Expression]>),
+    Or(VecDeque<Expression>),
     Compare(Box<Expression>, Comparison, Box<Expression>),
     Between(Box<Between>),
     In(Box<In>),
@@ -80,7 +82,7 @@ pub(super) struct In {
     pub(super) value: Expression,
     pub(super) negated: bool,
     /// Texts and numbers, at least one.
-    pub(super) list: Box<[Literal]>,
+    pub(super) list: List,
 }
 
 #[derive(Debug, Clone)]

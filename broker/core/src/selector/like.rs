@@ -6,6 +6,7 @@
 //! library in linear time; one with it costs its length at each place, which is why it is bounded.
 
 use crate::selector::limits::SELECTOR_RUN_CHARACTERS_MAX;
+use crate::selector::size::allocated;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Pattern {
@@ -51,6 +52,27 @@ impl Pattern {
         let first = runs.next().expect("there is always a first run")?;
         let rest = runs.collect::<Result<_, _>>()?;
         Ok(Self { first, rest })
+    }
+
+    /// An upper bound for the bytes that [`Self::matches`] compares.
+    pub(super) fn searched_bytes(&self, text: &str) -> u64 {
+        let between = self
+            .rest
+            .split_last()
+            .map_or(&[][..], |(_, between)| between);
+        let passes = between.iter().map(|run| match run {
+            Run::Text(_) => 1,
+            Run::Mixed(run) => run.len(),
+        });
+        (passes.max().unwrap_or(0) * text.len() + between.len()) as u64
+    }
+
+    pub(super) fn heap_bytes(&self) -> usize {
+        let runs = self.rest.iter().chain([&self.first]).map(|run| match run {
+            Run::Text(run) => allocated(run.len()),
+            Run::Mixed(run) => allocated(size_of_val(&**run)),
+        });
+        size_of_val(&*self.rest) + runs.sum::<usize>()
     }
 
     pub(super) fn matches(&self, text: &str) -> bool {

@@ -22,9 +22,11 @@ use super::expression::{Comparison, Expression, Literal};
 use super::identifier::Identifier;
 use super::lexer::{EXACT_MAX, Keyword, Kind, Lexer, Symbol, Token};
 use super::number::{Number, Operator};
+use super::size::Size;
 use crate::compatibility::{Compatibility, Difference};
 use crate::selector::limits::SELECTOR_DEPTH_MAX;
 
+mod chain;
 mod predicate;
 
 const COMPARISONS: [(Symbol, Comparison); 6] = [
@@ -63,6 +65,8 @@ pub(super) struct Parser<'t> {
     /// Where the last token that was taken ends.
     end: usize,
     depth: usize,
+    /// An expression in parentheses that was read ahead, and is the next operand.
+    closed: Option<Parsed>,
     dialect: Compatibility,
 }
 
@@ -77,11 +81,14 @@ enum Type {
 }
 
 /// An expression and the bytes where it stands.
+#[derive(Debug)]
 struct Parsed {
     expression: Expression,
     kind: Type,
     from: usize,
     to: usize,
+    /// The levels of its tree.
+    height: usize,
 }
 
 impl<'t> Parser<'t> {
@@ -99,6 +106,7 @@ impl<'t> Parser<'t> {
             token,
             end: start,
             depth: 0,
+            closed: None,
             dialect,
         };
         let whole = parser.condition()?;
@@ -109,38 +117,9 @@ impl<'t> Parser<'t> {
         Ok(whole.expression)
     }
 
-    fn condition(&mut self) -> Result<Parsed, Place> {
-        self.chain(Keyword::Or, Self::both, Expression::Or)
-    }
-
-    fn both(&mut self) -> Result<Parsed, Place> {
-        self.chain(Keyword::And, Self::negation, Expression::And)
-    }
-
-    /// Conditions with a word between them, or what stands alone.
-    fn chain(
-        &mut self,
-        keyword: Keyword,
-        part: fn(&mut Self) -> Result<Parsed, Place>,
-        join: fn(Box<[Expression]>) -> Expression,
-    ) -> Result<Parsed, Place> {
-        let first = part(self)?;
-        if self.token.kind != Kind::Keyword(keyword) {
-            return Ok(first);
-        }
-        let from = first.from;
-        self.check(&first, &[Type::Condition], A_CONDITION)?;
-        let mut all = vec![first.expression];
-        while self.take(Kind::Keyword(keyword))? {
-            let next = part(self)?;
-            self.check(&next, &[Type::Condition], A_CONDITION)?;
-            all.push(next.expression);
-        }
-        Ok(self.parsed(from, Type::Condition, join(all.into())))
-    }
-
     fn negation(&mut self) -> Result<Parsed, Place> {
         if self.dialect.selects(Difference::Selectors)
+            || self.closed.is_some()
             || self.token.kind != Kind::Keyword(Keyword::Not)
         {
             return self.predicate();
@@ -199,6 +178,9 @@ impl<'t> Parser<'t> {
     }
 
     fn signed(&mut self) -> Result<Parsed, Place> {
+        if let Some(closed) = self.closed.take() {
+            return Ok(closed);
+        }
         let from = self.token.from;
         if self.dialect.selects(Difference::Selectors)
             && self.token.kind == Kind::Keyword(Keyword::Not)
@@ -367,6 +349,7 @@ impl<'t> Parser<'t> {
 
     fn parsed(&self, from: usize, kind: Type, expression: Expression) -> Parsed {
         Parsed {
+            height: Size::of(&expression).height,
             expression,
             kind,
             from,

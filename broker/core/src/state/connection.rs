@@ -216,7 +216,7 @@ pub(crate) struct Subscription {
     pub(crate) arrived: u64,
     /// Deliveries that it has been given.
     pub(crate) dispatched: u64,
-    pub(crate) browse: Option<Browse>,
+    pub(crate) browse: Option<Box<Browse>>,
     pub(crate) usage: ConsumerUsage,
     share: Option<Share>,
     /// If it is to several destinations.
@@ -262,7 +262,7 @@ impl Subscription {
             dropped: 0,
             arrived: 0,
             dispatched: 0,
-            browse: new.browse,
+            browse: new.browse.map(Box::new),
             usage: new.usage,
             share: None,
             bundle: None,

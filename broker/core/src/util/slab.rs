@@ -5,6 +5,8 @@ use std::fmt;
 use std::marker::PhantomData;
 use std::ops::{Index, IndexMut};
 
+use crate::util::work::count_access;
+
 /// Names one thing in a [`Slab`]. A key of a removed thing finds nothing.
 pub(crate) struct Key<T> {
     index: u32,
@@ -105,6 +107,7 @@ impl<T> Slab<T> {
     }
 
     pub(crate) fn remove(&mut self, key: Key<T>) -> Option<T> {
+        count_access();
         let slot = self.slots.get_mut(key.index as usize)?;
         if slot.generation != key.generation {
             return None;
@@ -116,6 +119,7 @@ impl<T> Slab<T> {
     }
 
     pub(crate) fn get(&self, key: Key<T>) -> Option<&T> {
+        count_access();
         let slot = self.slots.get(key.index as usize)?;
         (slot.generation == key.generation)
             .then_some(slot.value.as_ref())
@@ -123,6 +127,7 @@ impl<T> Slab<T> {
     }
 
     pub(crate) fn get_mut(&mut self, key: Key<T>) -> Option<&mut T> {
+        count_access();
         let slot = self.slots.get_mut(key.index as usize)?;
         (slot.generation == key.generation)
             .then_some(slot.value.as_mut())
@@ -149,6 +154,7 @@ impl<T> Slab<T> {
     }
 
     fn at(&self, index: usize) -> Option<(Key<T>, &T)> {
+        count_access();
         let slot = &self.slots[index];
         let value = slot.value.as_ref()?;
         let key = Key {

@@ -49,7 +49,7 @@ impl Broker {
         now_ms: u64,
         effects: &mut Vec<Effect>,
     ) {
-        self.now_ms = now_ms;
+        self.begin_step(now_ms);
         // A read sees only committed batches. These do not depend on recent ones, and an operation waits by itself.
         let is_immediate = matches!(
             request,

@@ -6,17 +6,39 @@ use replicamq_proto::store::v1::Header;
 
 use super::{About, Change, is_for_advisories, message, of_destination};
 use crate::api::address::{ADVISORIES, DestinationKind};
+use crate::api::effect::Effect;
 use crate::broker::Broker;
+use crate::broker::deferred::{Task, TaskOwner};
 use crate::broker::inbound::produce::Aim;
 use crate::pattern::Pattern;
-use crate::state::connection::{Source, Subscription};
+use crate::state::connection::{Connection, Source, Subscription};
+use crate::state::queue::feed::Feed;
 use crate::state::topic::{Publication, Topic};
 use crate::state::transaction::Target;
 use crate::util::slab::Key;
+use crate::util::work::{self, WorkBudget};
 
 /// Each new subscriber gets one message there, so a client hears from every master that it reaches.
 /// Subscribers to a pattern do not: they may expect a `dataStructure` on connecting.
 const MASTER: &str = "MasterBroker";
+
+/// What a new subscriber of an advisory topic has yet to be told of.
+#[derive(Debug)]
+pub(in crate::broker) struct Replay {
+    subscriber: Key<Subscription>,
+    topic: Key<Topic>,
+    rest: std::vec::IntoIter<Present>,
+}
+
+/// It is described when its turn comes, and skipped if it is gone by then.
+#[derive(Debug)]
+enum Present {
+    Master,
+    Connection(Key<Connection>),
+    Destination(Target),
+    Consumer(Source, Key<Subscription>),
+    Producer(Box<(Key<Connection>, String, Aim)>),
+}
 
 impl Broker {
     /// Who listens by a pattern is told by topics that nobody needed before.
@@ -58,8 +80,40 @@ impl Broker {
         if subject == MASTER && bundle.is_some_and(|bundle| !bundle.patterns.is_empty()) {
             return;
         }
-        let name = name.clone();
-        for headers in self.present(subject) {
+        let rest = self.present(subject).into_iter();
+        work::charge(rest.len() as u64);
+        self.offer_present(Replay {
+            subscriber: key,
+            topic,
+            rest,
+        });
+    }
+
+    pub(in crate::broker) fn continue_present(
+        &mut self,
+        replay: Replay,
+        effects: &mut Vec<Effect>,
+    ) {
+        let key = replay.subscriber;
+        if self.clients.subscriptions.get(key).is_some() && self.topics.get(replay.topic).is_some()
+        {
+            self.offer_present(replay);
+            self.refill(key, effects);
+            self.shed(key, effects);
+        }
+    }
+
+    /// Offers as many advisories as fit into one step, and defers the rest.
+    fn offer_present(&mut self, mut replay: Replay) {
+        let (key, topic, budget) = (replay.subscriber, replay.topic, WorkBudget::default());
+        let name = self.topics[topic].record.name.clone();
+        while !budget.is_used_up() {
+            let Some(present) = replay.rest.next() else {
+                return;
+            };
+            let Some(headers) = self.describe(&present) else {
+                continue;
+            };
             let mut message = message(&name, headers);
             message.headers.extend(self.origin_headers());
             self.complete(&mut message);
@@ -78,9 +132,40 @@ impl Broker {
             record.next_sequence += 1;
             self.offer_copy(key, &publication);
         }
+        let owner = TaskOwner::Connection(self.clients.subscriptions[key].connection);
+        self.dispatcher
+            .deferred
+            .push(owner, Task::Replay(Box::new(replay)));
     }
 
-    fn present(&self, subject: &str) -> Vec<Vec<Header>> {
+    fn describe(&self, present: &Present) -> Option<Vec<Header>> {
+        match present {
+            Present::Master => Some(Vec::new()),
+            Present::Connection(key) => {
+                self.clients.connections.get(*key)?;
+                Some(self.of_connection(*key, Change::Made))
+            }
+            Present::Destination(target) => {
+                let about = self.is_known(*target).then(|| self.about_target(*target))?;
+                (!about.is_advisory).then(|| of_destination(&about, Change::Made))
+            }
+            Present::Consumer(source, key) => {
+                let subscription = self.clients.subscriptions.get(*key)?;
+                if let Source::Feed(feed) = source {
+                    self.feeds.get(*feed)?;
+                }
+                let about = self.about(*source)?;
+                Some(self.of_consumer((*source, &about), subscription, Change::Made))
+            }
+            Present::Producer(producer) => {
+                let (connection, name, aim) = &**producer;
+                let is_open = self.producers.has(*connection, name);
+                is_open.then(|| self.of_producer((*connection, name), aim, Change::Made))
+            }
+        }
+    }
+
+    fn present(&self, subject: &str) -> Vec<Present> {
         if let Some(destination) = subject.strip_prefix("Consumer.") {
             return self.present_consumers(destination);
         }
@@ -88,11 +173,14 @@ impl Broker {
             return self.present_producers(destination);
         }
         let targets: Vec<Target> = match subject {
-            MASTER if self.broker_id().is_some() => return vec![Vec::new()],
+            MASTER if self.broker_id().is_some() => return vec![Present::Master],
             "Connection" => {
-                let all = self.clients.by_id.values();
-                return all
-                    .map(|key| self.of_connection(*key, Change::Made))
+                return self
+                    .clients
+                    .by_id
+                    .values()
+                    .copied()
+                    .map(Present::Connection)
                     .collect();
             }
             "Queue" => self.visible_queues().keys().map(Target::Queue).collect(),
@@ -106,44 +194,36 @@ impl Broker {
             "TempTopic" => self.temporary_targets(DestinationKind::Topic),
             _ => Vec::new(),
         };
-        let abouts = targets.into_iter().map(|target| self.about_target(target));
-        let told = abouts.filter(|about| !about.is_advisory);
-        told.map(|about| of_destination(&about, Change::Made))
-            .collect()
+        targets.into_iter().map(Present::Destination).collect()
     }
 
     /// Of `Queue.x` or `Topic.x`.
-    fn present_consumers(&self, destination: &str) -> Vec<Vec<Header>> {
+    fn present_consumers(&self, destination: &str) -> Vec<Present> {
+        let of_feed = |feed: Key<Feed>| {
+            let consumers = self.feeds[feed].consumers.iter();
+            consumers.map(move |one| Present::Consumer(Source::Feed(feed), *one))
+        };
         let found = match destination.split_once('.') {
-            Some(("Queue", name)) => self.queues_by_name.get(name).map(|key| {
-                let consumers = self.feeds[key].consumers.iter();
-                consumers.map(|one| (Source::Feed(key), *one)).collect()
-            }),
+            Some(("Queue", name)) => self
+                .queues_by_name
+                .get(name)
+                .map(|key| of_feed(key).collect()),
             Some(("Topic", name)) => self.topics_by_name.get(name).map(|key| {
                 let topic = &self.topics[key];
-                let subscribers = topic.subscribers.iter();
-                let mut all: Vec<_> = subscribers.map(|one| (Source::Topic(key), *one)).collect();
-                for feed in topic.awake.iter().chain(topic.shared.iter()) {
-                    let consumers = self.feeds[*feed].consumers.iter();
-                    all.extend(consumers.map(|one| (Source::Feed(*feed), *one)));
-                }
-                all
+                let plain = topic
+                    .subscribers
+                    .iter()
+                    .map(|one| Present::Consumer(Source::Topic(key), *one));
+                let feeds = topic.awake.iter().chain(topic.shared.iter());
+                plain.chain(feeds.copied().flat_map(of_feed)).collect()
             }),
             _ => None,
         };
-        let told = found
-            .unwrap_or_default()
-            .into_iter()
-            .filter_map(|(source, key)| {
-                let about = self.about(source)?;
-                let subscription = &self.clients.subscriptions[key];
-                Some(self.of_consumer((source, &about), subscription, Change::Made))
-            });
-        told.collect()
+        found.unwrap_or_default()
     }
 
     /// The same of those who send there.
-    fn present_producers(&self, destination: &str) -> Vec<Vec<Header>> {
+    fn present_producers(&self, destination: &str) -> Vec<Present> {
         let (kind, name) = match destination.split_once('.') {
             Some(("Queue", name)) => (DestinationKind::Queue, name),
             Some(("Topic", name)) => (DestinationKind::Topic, name),
@@ -157,7 +237,7 @@ impl Broker {
         let told = aims.iter().flat_map(|aim| {
             let producers = self.producers.of(aim);
             producers.map(move |(connection, name)| {
-                self.of_producer((*connection, name), aim, Change::Made)
+                Present::Producer(Box::new((*connection, name.clone(), aim.clone())))
             })
         });
         told.collect()

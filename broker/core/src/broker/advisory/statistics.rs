@@ -1,28 +1,38 @@
 //! Answers the queries of ActiveMQ's statistics plugin with map messages. A query is never stored.
 
+use std::vec::IntoIter;
+
 use replicamq_proto::store::v1::{BodyType, Format, Header, Message};
 
 use crate::api::address::DestinationKind;
 use crate::api::effect::Effect;
 use crate::api::refusal::Refusal;
 use crate::broker::advisory::Fate;
+use crate::broker::deferred::{Task, TaskOwner};
+use crate::broker::subscriptions::several::matching;
 use crate::broker::{Broker, DestinationStatus};
 use crate::message::header::header;
 use crate::message::primitive::PrimitiveWriter;
 use crate::pattern::{Pattern, is_wild};
 use crate::selector::{Value, property};
-use crate::state::connection::{Source, Subscription};
+use crate::state::connection::{Connection, Source, Subscription};
 use crate::state::outbox::Safe;
 use crate::state::statistics::Counters;
 use crate::state::transaction::Target;
+use crate::util::slab::Key;
+use crate::util::work;
 
 const PREFIX: &str = "ActiveMQ.Statistics.";
 
 /// As a property of the query or a suffix of its destination, asks for an empty map after the last reply.
 const END_OF_LIST: &str = "ActiveMQ.Statistics.Destination.List.End.With.Null";
 
-/// Replies to one query, which are all created in one step.
+/// Replies to one query.
 const REPLIES_MAX: usize = 20_000;
+
+/// The replies that one step creates, and the destinations that it adds to the broker's totals.
+const REPLIES_PER_STEP: usize = 200;
+const TOTALS_PER_STEP: usize = 2_000;
 
 const KINDS: [(&str, DestinationKind); 5] = [
     ("/queue/", DestinationKind::Queue),
@@ -81,6 +91,24 @@ enum Field {
 
 type Reply = Vec<(&'static str, Field)>;
 
+/// A query whose answer takes one or more steps.
+#[derive(Debug)]
+pub(in crate::broker) struct Survey {
+    connection: Key<Connection>,
+    reply_to: String,
+    correlation_id: Option<String>,
+    rest: Rest,
+}
+
+/// What a query has yet to look at. Some of it may be gone.
+#[derive(Debug)]
+enum Rest {
+    /// With whether an empty map follows the last reply.
+    Destinations(IntoIter<Target>, bool),
+    Broker(IntoIter<Target>, Totals),
+    Subscriptions(IntoIter<Key<Subscription>>),
+}
+
 /// The numbers of one destination, or the sums over several.
 #[derive(Debug, Default)]
 struct Totals {
@@ -135,25 +163,121 @@ impl Broker {
         }
     }
 
-    /// Replies at once, also within a transaction. `None` if the message is not a query.
+    /// Replies without waiting, also within a transaction. `None` if the message is not a query.
     pub(in crate::broker) fn answer_statistics(
         &mut self,
+        connection: Key<Connection>,
         request: &Message,
         effects: &mut Vec<Effect>,
     ) -> Option<Result<Safe, Refusal>> {
         let query = Query::parse(&request.destination)?;
         let reply_to = header(request, "reply-to")?;
-        let replies = match query {
-            Query::Destination(kind, name) => self.destination_replies(kind, name, request),
-            Query::Broker => Ok(vec![self.broker_reply()]),
-            Query::Subscription => self.subscription_replies(),
-        };
-        Some(replies.and_then(|replies| {
-            for reply in replies {
-                self.send_reply(reply_message(&reply, request, reply_to), effects)?;
-            }
-            Ok(Safe::Now)
+        Some(self.subjects(query, request).and_then(|rest| {
+            let survey = Survey {
+                connection,
+                reply_to: reply_to.to_owned(),
+                correlation_id: header(request, "correlation-id").map(str::to_owned),
+                rest,
+            };
+            self.send_replies(survey, effects).map(|()| Safe::Now)
         }))
+    }
+
+    fn subjects(&self, query: Query<'_>, request: &Message) -> Result<Rest, Refusal> {
+        Ok(match query {
+            Query::Destination(kind, name) => {
+                let without_suffix = name.strip_suffix(END_OF_LIST);
+                let targets = self.matching(kind, without_suffix.unwrap_or(name))?;
+                check_replies(targets.len())?;
+                let marks_end =
+                    without_suffix.is_some() || property(request, END_OF_LIST) != Value::Null;
+                Rest::Destinations(targets.into_iter(), marks_end)
+            }
+            Query::Broker => {
+                let targets: Vec<Target> = self.named_targets().collect();
+                Rest::Broker(targets.into_iter(), Totals::default())
+            }
+            Query::Subscription => {
+                check_replies(self.clients.subscriptions.len())?;
+                let all: Vec<_> = self
+                    .clients
+                    .subscriptions
+                    .iter()
+                    .map(|(key, _)| key)
+                    .collect();
+                Rest::Subscriptions(all.into_iter())
+            }
+        })
+    }
+
+    pub(in crate::broker) fn continue_survey(&mut self, survey: Survey, effects: &mut Vec<Effect>) {
+        let id = self
+            .clients
+            .connections
+            .get(survey.connection)
+            .map(|it| it.id);
+        if let Some(id) = id
+            && let Err(refusal) = self.send_replies(survey, effects)
+        {
+            self.refuse(id, (None, refusal), effects);
+        }
+    }
+
+    /// Sends the replies of one step, and defers the rest.
+    fn send_replies(
+        &mut self,
+        mut survey: Survey,
+        effects: &mut Vec<Effect>,
+    ) -> Result<(), Refusal> {
+        let mut replies = Vec::new();
+        let left = match &mut survey.rest {
+            Rest::Destinations(targets, marks_end) => {
+                let page = self.next_statuses(targets, REPLIES_PER_STEP);
+                replies
+                    .extend(page.map(|(target, status)| self.destination_reply(target, &status)));
+                replies.extend((*marks_end && targets.len() == 0).then(Vec::new));
+                targets.len()
+            }
+            Rest::Broker(targets, totals) => {
+                for (target, status) in self.next_statuses(targets, TOTALS_PER_STEP) {
+                    self.add_to(totals, target, &status);
+                }
+                replies.extend((targets.len() == 0).then(|| self.broker_reply(totals)));
+                targets.len()
+            }
+            Rest::Subscriptions(keys) => {
+                let page = keys
+                    .take(REPLIES_PER_STEP)
+                    .filter_map(|key| self.clients.subscriptions.get(key));
+                replies.extend(page.filter_map(|one| self.subscription_reply(one)));
+                keys.len()
+            }
+        };
+        for reply in replies {
+            work::charge(2 * work::MESSAGE);
+            self.send_reply(reply_message(&reply, &survey), effects)?;
+        }
+        if left > 0 {
+            let owner = TaskOwner::Connection(survey.connection);
+            self.dispatcher
+                .deferred
+                .push(owner, Task::Survey(Box::new(survey)));
+        }
+        Ok(())
+    }
+
+    fn next_statuses(
+        &self,
+        targets: &mut IntoIter<Target>,
+        count: usize,
+    ) -> impl Iterator<Item = (Target, DestinationStatus)> + use<> {
+        let page: Vec<Target> = targets
+            .take(count)
+            .filter(|it| self.is_known(*it))
+            .collect();
+        work::charge(page.len() as u64 * work::VISIT);
+        let statuses = self.statuses(&page);
+        page.into_iter().zip(statuses)
     }
 
     fn send_reply(&mut self, mut reply: Message, effects: &mut Vec<Effect>) -> Result<(), Refusal> {
@@ -172,36 +296,20 @@ impl Broker {
         Ok(())
     }
 
-    fn destination_replies(
-        &self,
-        kind: DestinationKind,
-        name: &str,
-        request: &Message,
-    ) -> Result<Vec<Reply>, Refusal> {
-        let without_suffix = name.strip_suffix(END_OF_LIST);
-        let targets = self.matching(kind, without_suffix.unwrap_or(name))?;
-        check_replies(targets.len())?;
-        let statuses = self.statuses(&targets);
-        let reply = |(target, status): (&Target, &DestinationStatus)| {
-            let mut totals = Totals::default();
-            self.add_to(&mut totals, *target, status);
-            let policy = self.policy_of(*target);
-            let limit = match kind {
-                DestinationKind::Queue => policy.queue_bytes_max,
-                DestinationKind::Topic => policy.topic_bytes_max,
-            };
-            let url = format!("{}://{}", kind.as_str(), status.name);
-            let mut reply = self.new_reply();
-            reply.push(("destinationName", Field::Text(url)));
-            reply.extend(totals.fields());
-            reply.extend(usage(MEMORY, status.bytes, limit));
-            reply
+    fn destination_reply(&self, target: Target, status: &DestinationStatus) -> Reply {
+        let mut totals = Totals::default();
+        self.add_to(&mut totals, target, status);
+        let policy = self.policy_of(target);
+        let limit = match status.kind {
+            DestinationKind::Queue => policy.queue_bytes_max,
+            DestinationKind::Topic => policy.topic_bytes_max,
         };
-        let mut replies: Vec<Reply> = targets.iter().zip(&statuses).map(reply).collect();
-        if without_suffix.is_some() || property(request, END_OF_LIST) != Value::Null {
-            replies.push(Vec::new());
-        }
-        Ok(replies)
+        let url = format!("{}://{}", status.kind.as_str(), status.name);
+        let mut reply = self.new_reply();
+        reply.push(("destinationName", Field::Text(url)));
+        reply.extend(totals.fields());
+        reply.extend(usage(MEMORY, status.bytes, limit));
+        reply
     }
 
     fn matching(&self, kind: DestinationKind, name: &str) -> Result<Vec<Target>, Refusal> {
@@ -212,11 +320,18 @@ impl Broker {
         let pattern = Pattern::parse(name).map_err(|error| Refusal::Unfit {
             reason: format!("invalid pattern in the statistics query: {error}"),
         })?;
-        let is_match = |target: &Target| {
-            let address = self.address(*target);
-            address.kind == kind && pattern.matches(address.name)
-        };
-        Ok(self.named_targets().filter(is_match).collect())
+        let (prefix, mut targets) = (pattern.prefix(), Vec::new());
+        match kind {
+            DestinationKind::Queue => {
+                let queues = self.visible_queues().beginning_with(&prefix);
+                targets.extend(matching(queues, &pattern).map(Target::Queue));
+            }
+            DestinationKind::Topic => {
+                let topics = self.topics_by_name.beginning_with(&prefix);
+                targets.extend(matching(topics, &pattern).map(Target::Topic));
+            }
+        }
+        Ok(targets)
     }
 
     fn named_targets(&self) -> impl Iterator<Item = Target> {
@@ -235,12 +350,7 @@ impl Broker {
         totals.counters.add(&self.counters_of(target));
     }
 
-    fn broker_reply(&self) -> Reply {
-        let targets: Vec<Target> = self.named_targets().collect();
-        let mut totals = Totals::default();
-        for (target, status) in targets.iter().zip(self.statuses(&targets)) {
-            self.add_to(&mut totals, *target, &status);
-        }
+    fn broker_reply(&self, totals: &Totals) -> Reply {
         let limits = &self.limits;
         let used = self.memory.volatile + self.memory.windows;
         let limit = limits
@@ -257,14 +367,6 @@ impl Broker {
             reply.push((name, Field::Text(url.unwrap_or_default())));
         }
         reply
-    }
-
-    fn subscription_replies(&self) -> Result<Vec<Reply>, Refusal> {
-        check_replies(self.clients.subscriptions.len())?;
-        let all = self.clients.subscriptions.iter();
-        Ok(all
-            .filter_map(|(_, one)| self.subscription_reply(one))
-            .collect())
     }
 
     /// `None` for a subscription to several destinations, whose members have one reply each.
@@ -336,7 +438,7 @@ fn check_replies(count: usize) -> Result<(), Refusal> {
     })
 }
 
-fn reply_message(reply: &Reply, request: &Message, reply_to: &str) -> Message {
+fn reply_message(reply: &Reply, survey: &Survey) -> Message {
     let mut body = PrimitiveWriter::new(reply.len());
     for (name, field) in reply {
         let entry = body.name(name).expect("the names of fields are short");
@@ -348,14 +450,17 @@ fn reply_message(reply: &Reply, request: &Message, reply_to: &str) -> Message {
             Field::Double(number) => entry.double(*number),
         }
     }
-    let correlation = header(request, "correlation-id").map(|id| ("correlation-id", id));
+    let correlation = survey
+        .correlation_id
+        .as_deref()
+        .map(|id| ("correlation-id", id));
     let headers = [("type", "Advisory")].into_iter().chain(correlation);
     let headers = headers.map(|(name, value)| Header {
         name: name.to_owned(),
         value: value.to_owned(),
     });
     Message {
-        destination: reply_to.to_owned(),
+        destination: survey.reply_to.clone(),
         priority: PRIORITY,
         format: Format::Openwire.into(),
         body_type: BodyType::Map.into(),

@@ -60,6 +60,12 @@ impl Producers {
         self.by_connection.get(&connection).into_iter().flatten()
     }
 
+    pub(in crate::broker) fn has(&self, connection: Key<Connection>, name: &str) -> bool {
+        self.by_connection
+            .get(&connection)
+            .is_some_and(|own| own.contains_key(name))
+    }
+
     pub(in crate::broker) fn count_of(&self, connection: Key<Connection>) -> usize {
         self.by_connection.get(&connection).map_or(0, BTreeMap::len)
     }

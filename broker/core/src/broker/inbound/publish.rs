@@ -260,6 +260,7 @@ impl Broker {
         (message, encoded_bytes): (Message, usize),
         effects: &mut Vec<Effect>,
     ) -> Safe {
+        self.complete_joins(key);
         let topic = &self.topics[key];
         // What waits for a slow commit fills no batch that would hold its producers back.
         let is_much = !topic.uncommitted.is_empty()

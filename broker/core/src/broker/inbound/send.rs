@@ -43,7 +43,7 @@ impl Broker {
         if is_errand(&send.message) {
             return self.take_errand(connection, &send, effects);
         }
-        if let Some(answered) = self.answer_statistics(&send.message, effects) {
+        if let Some(answered) = self.answer_statistics(connection, &send.message, effects) {
             return answered;
         }
         if let Some(packet) = self.packet_of(connection, &send.message) {

@@ -10,10 +10,12 @@ use crate::api::effect::{Effect, LoadRequest};
 use crate::broker::commit::read;
 use crate::broker::{Broker, LoadFor};
 use crate::message::priority::{LEVELS, level};
+use crate::selector::wants;
 use crate::state::connection::{Browse, Source, Subscription};
 use crate::state::entry::{Entry, Held};
 use crate::state::queue::feed::{Feed, Owner};
 use crate::util::slab::Key;
+use crate::util::work::WorkBudget;
 
 impl Broker {
     /// A browser sees what was sent before it began, in one queue after the other, and in each in the
@@ -78,7 +80,7 @@ impl Broker {
             && let Some((next, mut after)) = browse.rest.pop_front()
         {
             after.rest = std::mem::take(&mut browse.rest);
-            *browse = after;
+            **browse = after;
             // It is through with that one.
             self.feeds[feed].holders -= 1;
             feed = next;
@@ -149,28 +151,26 @@ impl Broker {
             .into_iter()
             .filter(|(sequence, ..)| !feed.backlog.is_withheld(*sequence));
         let mut page = feed.backlog.browsable_volatile(browse.cursor, to);
-        browse.cursor = to;
         let shown = browse.level;
         page.extend(loaded.map(|(sequence, encoded_bytes, message)| {
             Entry::new(sequence, Arc::new(message), encoded_bytes, Held::Copy)
         }));
         page.sort_unstable_by_key(|entry| entry.sequence);
         let limit = u64::from(feed.policy.browser_messages_max);
+        let unread = WorkBudget::default().retain(&mut page, |entry| {
+            !feed.is_lost(entry.sequence, &entry.message)
+                && shown.is_none_or(|shown| shown == level(&entry.message))
+                && wants(subscription.selector.as_deref(), &entry.message)
+        });
+        browse.cursor = unread.map_or(to, |entry| entry.sequence);
         for mut entry in page {
-            let is_lost = feed.is_lost(entry.sequence, &entry.message);
-            let is_other = shown.is_some_and(|shown| shown != level(&entry.message));
-            if is_lost || is_other || !subscription.wants(&entry.message) {
-                continue;
-            }
             entry.held = Held::Copy;
             entry.deliveries = 0;
             // One who reads several queues may have given it back.
             entry.source = None;
             subscription.pending.append(entry);
             let count = subscription.dispatched + subscription.pending.len() as u64;
-            if (1..=count).contains(&limit)
-                && let Some(browse) = &mut subscription.browse
-            {
+            if (1..=count).contains(&limit) {
                 browse.skip_rest();
                 break;
             }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::dead_letter::Cause;
 use crate::api::effect::{Delivery, Effect, LoadRequest};
 use crate::broker::commit::BATCH_BYTES_ENOUGH;
+use crate::broker::deferred::Deferred;
 use crate::broker::outbound::gather::Gathering;
 use crate::broker::outbound::redeliver::{keep_producer_id, mark_retry};
 use crate::broker::{Broker, LoadFor};
@@ -36,6 +37,7 @@ pub(in crate::broker) struct Dispatcher {
     pub(in crate::broker) fresh: Vec<Key<Feed>>,
     /// Those who wait until they are drained, and may be now.
     pub(in crate::broker) drains: BTreeSet<Key<Subscription>>,
+    pub(in crate::broker) deferred: Deferred,
     pub(super) gathering: Gathering,
     pub(in crate::broker) spreading: super::gather::Spreading,
     /// How many consumers have joined queues with `strict_order_dispatch`.
@@ -85,6 +87,9 @@ impl Broker {
         }
         for lane in idle {
             self.request_page(key, lane, effects);
+        }
+        while let Some(view) = self.feeds[key].views.next_reader() {
+            self.request_page(key, Lane::Selected(view), effects);
         }
     }
 

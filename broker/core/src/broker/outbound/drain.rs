@@ -11,10 +11,12 @@ use crate::api::effect::Effect;
 use crate::api::ids::{Receipt, SubscriptionId};
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
+use crate::broker::deferred::TaskOwner;
 use crate::state::connection::{Connection, Room, Source, Subscription};
 use crate::state::outbox::Safe;
 use crate::state::queue::feed::Feed;
 use crate::util::slab::Key;
+use crate::util::work;
 
 impl Broker {
     pub(in crate::broker) fn set_credit(
@@ -62,17 +64,26 @@ impl Broker {
 
     /// Answers those who are drained by now; the others wait on.
     pub(in crate::broker) fn answer_drained(&mut self, effects: &mut Vec<Effect>) {
-        let mut blocked_browsers = Vec::new();
+        let mut later = Vec::new();
         while let Some(key) = self.dispatcher.drains.pop_first() {
             let subscription = self.clients.subscriptions.get(key);
             if subscription.is_none_or(|subscription| subscription.drained.is_none()) {
+                continue;
+            }
+            let connection = self.clients.subscriptions[key].connection;
+            if self
+                .dispatcher
+                .deferred
+                .has(TaskOwner::Connection(connection))
+            {
+                later.push(key);
                 continue;
             }
             let room = self.clients.own_room(key, &self.limits, &self.memory);
             let browse = self.clients.subscriptions[key].browse.as_ref();
             if room == Room::Blocked && browse.is_some_and(|browse| !browse.has_ended) {
                 // Its client would take the answer for the end of the queue.
-                blocked_browsers.push(key);
+                later.push(key);
                 continue;
             }
             if room == Room::Free && self.awaits_spill(key) {
@@ -87,7 +98,7 @@ impl Broker {
                 }
             }
         }
-        self.dispatcher.drains.extend(blocked_browsers);
+        self.dispatcher.drains.extend(later);
     }
 
     /// A queue from which something will yet come to a consumer.
@@ -105,7 +116,10 @@ impl Broker {
                 let bundle = subscription.bundle.as_ref()?;
                 let from = bundle.drained_to.map_or(Unbounded, Excluded);
                 let mut members = bundle.members.range((from, Unbounded));
-                let awaited = members.find(|(feed, member)| self.is_awaited(**feed, **member));
+                let awaited = members.find(|(feed, member)| {
+                    work::charge(work::SCAN);
+                    self.is_awaited(**feed, **member)
+                });
                 let awaited = awaited.map(|(feed, _)| *feed);
                 let before = awaited.and_then(|feed| {
                     let mut before = bundle.members.range(..feed);

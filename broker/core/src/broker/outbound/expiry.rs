@@ -5,15 +5,20 @@ use replicamq_proto::store::v1::Message;
 use crate::api::effect::Effect;
 use crate::broker::Broker;
 use crate::broker::advisory::Fate;
+use crate::broker::deferred::{Task, TaskOwner};
 use crate::broker::outbound::dead_letter::Cause;
 use crate::state::connection::Source;
 use crate::state::entry::{Entry, Held};
 use crate::state::outbox::Safe;
 use crate::state::queue::feed::Feed;
 use crate::util::slab::Key;
+use crate::util::work;
 
 /// Destinations looked at in one tick: where there are more, each has its turn.
 pub(in crate::broker) const LOOKS_MAX: usize = 2_000;
+
+/// The expired messages of one feed that one step takes out of memory.
+const EXPIRED_BYTES_MAX: usize = 256 << 10;
 
 /// The periodic scan for expired messages in memory.
 #[derive(Debug, Default)]
@@ -32,7 +37,7 @@ impl Broker {
     /// Time passes. Costs nothing most of the time, and else what is due, or a look at some
     /// destinations and one read of messages that are only in the store.
     pub fn tick(&mut self, now_ms: u64, effects: &mut Vec<Effect>) {
-        self.now_ms = now_ms;
+        self.begin_step(now_ms);
         self.attend(effects);
         self.end_waits(effects);
         self.end_doubts(effects);
@@ -71,14 +76,7 @@ impl Broker {
         // Not when the last consumer leaves: a client that opens one for each message would wait for a commit each time.
         self.lower_watermarks(unread);
         for key in feeds {
-            if self.is_batch_full() {
-                break;
-            }
-            let expired = self.feeds[key].expire(now_ms, &mut self.memory);
-            for entry in expired {
-                self.expire(key, &entry);
-            }
-            self.dispatch(key, effects);
+            self.expire_in_memory(key, effects);
         }
         self.check_spills(effects);
         self.history
@@ -94,6 +92,29 @@ impl Broker {
         self.refuse_late(effects);
         self.review_results(effects);
         self.admit_to_memory(effects);
+    }
+
+    /// Removes a feed's expired messages from memory, over several steps if they are many. A full batch leaves the rest
+    /// to the next scan.
+    pub(in crate::broker) fn expire_in_memory(
+        &mut self,
+        key: Key<Feed>,
+        effects: &mut Vec<Effect>,
+    ) {
+        if self.is_batch_full() || self.feeds.get(key).is_none() {
+            return;
+        }
+        if !work::is_step_used_up() {
+            let expired = self.feeds[key].expire(self.now_ms, EXPIRED_BYTES_MAX, &mut self.memory);
+            for entry in &expired {
+                self.expire(key, entry);
+            }
+            self.dispatch(key, effects);
+            if expired.iter().map(|it| it.bytes).sum::<usize>() < EXPIRED_BYTES_MAX {
+                return;
+            }
+        }
+        (self.dispatcher.deferred).push_once(TaskOwner::Feed(key), Task::Expire(key));
     }
 
     /// What comes now was not delivered by an earlier master. So many records at a time: all together may be too much
@@ -131,6 +152,7 @@ impl Broker {
 
     /// The time of a message that was taken from a feed is over.
     pub(in crate::broker) fn expire(&mut self, key: Key<Feed>, entry: &Entry) -> Safe {
+        work::charge(work::MESSAGE);
         let source = Source::Feed(key);
         self.tell_message(Fate::Expired, source, &entry.message);
         let (removal, safe) = self.bury(source, entry.sequence, &entry.message, &Cause::Expired);

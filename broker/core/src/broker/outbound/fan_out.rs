@@ -6,30 +6,72 @@ use replicamq_proto::store::v1::Message;
 
 use crate::api::effect::Effect;
 use crate::broker::Broker;
+use crate::broker::deferred::{Task, TaskOwner};
+use crate::selector::Selector;
 use crate::state::connection::{Connection, Source, Subscription};
 use crate::state::entry::{Entry, Held, stored_cost};
 use crate::state::queue::feed::{Feed, Owner};
 use crate::state::spill::Subscriber;
 use crate::state::topic::{Publication, Topic};
+use crate::state::transaction::Target;
 use crate::util::slab::Key;
+use crate::util::work;
+
+/// The work of offering a message to one subscriber.
+const COPY_WORK: u64 = 200;
 
 impl Broker {
-    /// What is committed reaches everybody who has not had it yet.
-    pub(in crate::broker) fn fan_out(
+    /// Passes on the committed messages of a topic, over several steps if that is much work.
+    pub(in crate::broker) fn fan_out_committed(
         &mut self,
         key: Key<Topic>,
-        publication: &Publication,
         effects: &mut Vec<Effect>,
     ) {
+        let committed = self.outbox.committed();
+        while let Some(publication) =
+            (self.topics.get_mut(key)).and_then(|it| it.pop_committed(committed))
+        {
+            self.fan_out(key, &publication, effects);
+            if work::is_step_used_up() {
+                return (self.dispatcher.deferred)
+                    .push_once(TaskOwner::Topic(key), Task::FanOut(key));
+            }
+        }
+        self.tell_ahead(key, effects);
+    }
+
+    /// What is committed reaches everybody who has not had it yet.
+    fn fan_out(&mut self, key: Key<Topic>, publication: &Publication, effects: &mut Vec<Effect>) {
         if !publication.is_heard {
             self.tell_listeners(key, publication, effects);
         }
         self.tell_durables(key, publication, effects);
     }
 
+    /// An estimate of the work of offering a message to the consumers of a destination.
+    pub(in crate::broker) fn fan_out_work(&self, target: Target, message: &Message) -> u64 {
+        let topic = match target {
+            Target::Queue(key) => {
+                return self.feeds.get(key).map_or(0, |it| it.views.work(message));
+            }
+            Target::Topic(key) => self.topics.get(key),
+        };
+        let Some(topic) = topic else {
+            return 0;
+        };
+        let plain = topic.subscribers.candidates(message);
+        let plain = plain.map(|key| self.clients.subscriptions[key].selector.as_deref());
+        let durables = topic.durables.selective(message);
+        let feeds = durables.chain(topic.shared.candidates(message));
+        let selectors = plain.chain(feeds.map(|key| self.feeds[key].owner.selector()));
+        selectors
+            .map(|it| COPY_WORK + it.map_or(0, Selector::work))
+            .sum()
+    }
+
     /// What waits for its commit only because a durable subscription is away is heard by others as soon as
     /// nothing before it has to be safe for them.
-    pub(in crate::broker) fn tell_ahead(&mut self, key: Key<Topic>, effects: &mut Vec<Effect>) {
+    fn tell_ahead(&mut self, key: Key<Topic>, effects: &mut Vec<Effect>) {
         let mut index = 0;
         while let Some(topic) = self.topics.get_mut(key)
             && let Some((_, next)) = topic.uncommitted.get_mut(index)
@@ -86,6 +128,7 @@ impl Broker {
             topic.settled_bytes += skipped * bytes;
         }
         while let Some(feed) = visit.step(&self.topics[key].awake) {
+            work::charge(COPY_WORK);
             self.offer_durable(feed, publication);
             self.dispatch(feed, effects);
         }
@@ -100,6 +143,7 @@ impl Broker {
         publication: &Publication,
         effects: &mut Vec<Effect>,
     ) {
+        work::charge(COPY_WORK);
         self.offer_copy(key, publication);
         self.dispatch_pending(key, effects);
         self.shed(key, effects);

@@ -1,6 +1,6 @@
 //! Durable subscriptions to several topics: made, read, and deleted.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use prost::Message as _;
@@ -48,17 +48,15 @@ impl Broker {
         self.clients.bundle(head).collection = Some(key);
         let collection = &mut self.durables.collections[key];
         collection.consumers.push(head);
-        let parts: Vec<Key<Feed>> = collection.parts.values().copied().collect();
+        let parts: BTreeSet<Key<Feed>> = collection.parts.values().copied().collect();
         if collection.record.left_ms != 0 {
             collection.record.left_ms = 0;
             self.put_collection(key);
         }
-        for part in parts {
-            self.backfill_durable(part, first_new, subscribe.retroactive);
-            let member = self.join_feed(head, part);
-            // Each begins with one message.
-            self.clients.line_up(member);
+        for part in &parts {
+            self.backfill_durable(*part, first_new, subscribe.retroactive);
         }
+        self.join_all(head, BTreeSet::new(), parts);
         self.refill(head, effects);
         Ok(safe)
     }
@@ -75,7 +73,12 @@ impl Broker {
         if let Some(DurableKey::ToSeveral(key)) = known
             && self.durables.collections[key].is_same(&topics, terms)
         {
-            self.check_joins(self.durables.collections[key].parts.len())?;
+            let collection = &self.durables.collections[key];
+            self.check_joins(collection.parts.len())?;
+            // Its first consumer is never refused, or its messages could not be consumed at all.
+            if !collection.consumers.is_empty() {
+                self.check_new_members(collection.parts.len(), terms.selector)?;
+            }
             // A new one may still be waiting for its commit.
             return Ok((key, self.outbox.everything()));
         }

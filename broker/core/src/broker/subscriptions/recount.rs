@@ -20,6 +20,7 @@ use crate::state::queue::feed::{Feed, Owner};
 use crate::state::topic::Topic;
 use crate::state::transaction::Target;
 use crate::util::slab::Key;
+use crate::util::work::WorkBudget;
 
 /// The bytes of subscription records that one batch rewrites only to update their counts.
 const COUNTS_BYTES_MAX: usize = 4 << 20;
@@ -225,13 +226,13 @@ impl Broker {
 
     pub(in crate::broker) fn recount_loaded(
         &mut self,
-        (pairs, more): (Vec<(Bytes, Bytes)>, bool),
+        (pairs, mut more): (Vec<(Bytes, Bytes)>, bool),
         effects: &mut Vec<Effect>,
     ) {
         if let Some(mut recount) = self.durables.recounts.current.take()
             && let Some(topic) = self.topics.get(recount.topic)
         {
-            let log = Log::Topic(topic.number);
+            let (log, budget) = (Log::Topic(topic.number), WorkBudget::default());
             for (sequence, encoded_bytes, message) in
                 read_log(log, pairs, &self.outbox.encoder.bodies)
             {
@@ -244,6 +245,10 @@ impl Broker {
                     self.outbox.encoder.delete(&log.key(sequence));
                 }
                 recount.unread.start = sequence + 1;
+                if budget.is_used_up() {
+                    more = true;
+                    break;
+                }
             }
             if !more {
                 recount.unread.start = recount.unread.end;

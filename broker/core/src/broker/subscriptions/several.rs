@@ -3,14 +3,16 @@
 //! What is named by a wildcard joins as long as it is there, and is forgotten as if nobody listened.
 
 use std::collections::BTreeSet;
+use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
 
-use crate::api::address::{Address, DestinationKind};
+use crate::api::address::{ADVISORIES, Address, DestinationKind};
 use crate::api::command::Subscribe;
 use crate::api::effect::Effect;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::advisory::{Change, is_meant};
+use crate::broker::deferred::{Task, TaskOwner};
 use crate::broker::destinations::temporary::is_temporary;
 use crate::broker::subscriptions::subscribe::mismatch;
 use crate::pattern::{Pattern, PatternIndex, is_wild};
@@ -19,11 +21,12 @@ use crate::selector::Selector;
 use crate::state::connection::bundle::Bundle;
 use crate::state::connection::{Connection, NewSubscription, Source, Subscription};
 use crate::state::outbox::Safe;
-use crate::state::queue::feed::Feed;
+use crate::state::queue::feed::{Feed, Owner};
 use crate::state::topic::Topic;
 use crate::state::topic::collection::Collection;
 use crate::state::transaction::Target;
 use crate::util::slab::Key;
+use crate::util::work;
 
 /// Subscriptions that want to hear of new destinations.
 #[derive(Debug, Default)]
@@ -36,9 +39,24 @@ pub(in crate::broker) struct Listeners {
     pub(in crate::broker) wildcard_queues: PatternIndex<Key<Feed>>,
     /// How often a destination is joined with a subscription.
     pub(in crate::broker) joined: usize,
+    /// The weight of all members, as `members_max` counts it.
+    pub(in crate::broker) members: usize,
+    /// Subscriptions with topics that they have yet to join.
+    joining: BTreeSet<Key<Subscription>>,
 }
 
 impl Listeners {
+    fn check_members(&self, more: usize, limit: usize) -> Result<(), Refusal> {
+        if more == 0 || self.members + more <= limit {
+            return Ok(());
+        }
+        Err(Refusal::LimitReached {
+            what: "the number of queues that wildcard and composite consumers read, summed over all consumers,",
+            limit: limit as u64,
+            cure: "use fewer wildcard consumers, or give each a narrower wildcard",
+        })
+    }
+
     fn of(&mut self, kind: DestinationKind) -> &mut PatternIndex<Key<Subscription>> {
         match kind {
             DestinationKind::Queue => &mut self.queues,
@@ -88,6 +106,9 @@ impl Broker {
         self.keep_readable(connection, &mut named);
         let count = named.queues.len() + named.topics.len();
         self.check_joins(count)?;
+        if !subscribe.browse {
+            self.check_new_members(named.queues.len(), selector.as_ref())?;
+        }
         let wildcards = self.wildcard_queues(if subscribe.browse { &[] } else { addresses })?;
         named
             .sources
@@ -174,18 +195,23 @@ impl Broker {
             DestinationKind::Queue => {
                 let queues = self.visible_queues().beginning_with(&prefix);
                 let queues = queues.filter(|(name, _)| !is_wild(name));
-                named.queues.extend(matching(queues, pattern));
+                named
+                    .queues
+                    .append(&mut matching(queues, pattern).collect());
             }
             DestinationKind::Topic => {
                 let topics = matching(self.topics_by_name.beginning_with(&prefix), pattern);
                 let name = |topic: &Key<Topic>| &self.topics[*topic].record.name;
                 let meant = topics.filter(|topic| is_meant(pattern, name(topic)));
-                named.topics.extend(meant);
+                named.topics.append(&mut meant.collect());
             }
         }
     }
 
     fn keep_readable(&self, connection: Key<Connection>, named: &mut Named) {
+        if self.clients.connections[connection].rights.is_none() {
+            return;
+        }
         let may_receive = |target| self.may_receive(connection, target);
         named.queues.retain(|key| may_receive(Target::Queue(*key)));
         named.topics.retain(|key| may_receive(Target::Topic(*key)));
@@ -197,19 +223,33 @@ impl Broker {
         head: Key<Subscription>,
         effects: &mut Vec<Effect>,
     ) {
-        let subscription = &self.clients.subscriptions[head];
-        let Some(bundle) = &subscription.bundle else {
+        let Some(subscription) = self.clients.subscriptions.get(head) else {
             return;
         };
+        let Some(bundle) = subscription.bundle.as_ref().filter(|it| !it.is_leaving) else {
+            return;
+        };
+        if work::is_step_used_up() {
+            let owner = TaskOwner::Connection(subscription.connection);
+            return self
+                .dispatcher
+                .deferred
+                .push(owner, Task::JoinReadable(head));
+        }
         let mut named = Named::default();
         for (kind, pattern) in &bundle.patterns {
             self.add_matching(*kind, pattern, &mut named);
         }
-        named.queues.retain(|key| !bundle.members.contains_key(key));
-        named.topics.retain(|key| !bundle.topics.contains(key));
+        named.queues.retain(|key| {
+            !bundle.members.contains_key(key) && !bundle.unjoined_queues.contains(key)
+        });
+        named
+            .topics
+            .retain(|key| !bundle.topics.contains(key) && !bundle.unjoined_topics.contains(key));
         self.keep_readable(subscription.connection, &mut named);
         let count = named.queues.len() + named.topics.len();
-        if count > 0 && self.check_joins(count).is_ok() {
+        let members = self.check_new_members(named.queues.len(), subscription.selector.as_ref());
+        if count > 0 && self.check_joins(count).and(members).is_ok() {
             self.join_all(head, named.topics, named.queues);
             self.refill(head, effects);
             self.shed(head, effects);
@@ -230,20 +270,106 @@ impl Broker {
         self.join_all(head, named.topics, named.queues);
     }
 
-    fn join_all(
+    /// Joins as many of the destinations as fit into this step, and leaves the others to later ones.
+    pub(in crate::broker) fn join_all(
         &mut self,
         head: Key<Subscription>,
-        topics: BTreeSet<Key<Topic>>,
-        queues: BTreeSet<Key<Feed>>,
+        mut topics: BTreeSet<Key<Topic>>,
+        mut queues: BTreeSet<Key<Feed>>,
     ) {
-        for topic in topics {
-            self.join_topic(head, topic);
-            self.tell_present(head, topic);
+        // What a topic has kept must reach the subscriber before anything new.
+        let subscription = &self.clients.subscriptions[head];
+        let (is_retroactive, weight) = (
+            subscription.usage.is_retroactive,
+            Subscription::member_weight(subscription.selector.as_ref()),
+        );
+        topics.retain(|key| {
+            let topic = &self.topics[*key];
+            let replays = is_retroactive && !topic.recovery.is_empty()
+                || topic.policy.always_retroactive
+                || topic.record.name.starts_with(ADVISORIES);
+            if replays {
+                self.join_topic(head, *key);
+                self.tell_present(head, *key);
+            }
+            !replays
+        });
+        self.listeners.joined += topics.len() + queues.len();
+        self.listeners.members += queues.len() * weight;
+        if !topics.is_empty() {
+            self.listeners.joining.insert(head);
         }
-        for queue in queues {
-            let member = self.join_feed(head, queue);
-            // Each begins with one message.
-            self.clients.line_up(member);
+        let bundle = self.clients.bundle(head);
+        bundle.unjoined_topics.append(&mut topics);
+        bundle.unjoined_queues.append(&mut queues);
+        self.join_some(head);
+    }
+
+    fn join_some(&mut self, head: Key<Subscription>) {
+        let budget = work::WorkBudget::default();
+        let subscription = &self.clients.subscriptions[head];
+        let (connection, is_durable) =
+            (subscription.connection, subscription.collection().is_some());
+        let weight = Subscription::member_weight(subscription.selector.as_ref());
+        while !budget.is_used_up() {
+            if let Some(topic) = self.clients.bundle(head).unjoined_topics.pop_first() {
+                self.join_reserved_topic(head, topic);
+                continue;
+            }
+            self.listeners.joining.remove(&head);
+            let Some(feed) = self.clients.bundle(head).unjoined_queues.pop_first() else {
+                return;
+            };
+            self.listeners.joined -= 1;
+            self.listeners.members -= weight;
+            if self.feeds.get(feed).is_some()
+                && (is_durable || self.may_receive(connection, Target::Queue(feed)))
+            {
+                let member = self.join_feed(head, feed);
+                // Each begins with one message.
+                self.clients.line_up(member);
+            }
+        }
+        self.defer_bundle(head);
+    }
+
+    fn join_reserved_topic(&mut self, head: Key<Subscription>, topic: Key<Topic>) {
+        self.listeners.joined -= 1;
+        let connection = self.clients.subscriptions[head].connection;
+        if self.topics.get(topic).is_some() && self.may_receive(connection, Target::Topic(topic)) {
+            self.join_topic(head, topic);
+        }
+    }
+
+    /// A topic is about to get a message, which the subscriptions that have yet to join it must not miss.
+    #[inline]
+    pub(in crate::broker) fn complete_joins(&mut self, topic: Key<Topic>) {
+        if self.listeners.joining.is_empty() {
+            return;
+        }
+        for head in self.listeners.joining.clone() {
+            if self.clients.bundle(head).unjoined_topics.remove(&topic) {
+                self.join_reserved_topic(head, topic);
+            }
+        }
+    }
+
+    fn defer_bundle(&mut self, head: Key<Subscription>) {
+        if !std::mem::replace(&mut self.clients.bundle(head).is_deferred, true) {
+            let owner = TaskOwner::Connection(self.clients.subscriptions[head].connection);
+            self.dispatcher.deferred.push(owner, Task::Bundle(head));
+        }
+    }
+
+    pub(in crate::broker) fn continue_bundle(
+        &mut self,
+        head: Key<Subscription>,
+        effects: &mut Vec<Effect>,
+    ) {
+        if self.clients.subscriptions.get(head).is_some() {
+            self.clients.bundle(head).is_deferred = false;
+            self.join_some(head);
+            self.refill_bundle(head, effects);
         }
     }
 
@@ -256,7 +382,9 @@ impl Broker {
         let selector = self.clients.subscriptions[head].selector.clone();
         let lane = self.lane(Source::Feed(feed), selector.as_ref());
         let member = self.clients.join(head, feed, lane);
+        work::charge(2 * work::VISIT);
         self.listeners.joined += 1;
+        self.listeners.members += Subscription::member_weight(selector.as_ref());
         self.enter_feed(feed, member);
         self.wake_durable(feed);
         let subscription = &mut self.clients.subscriptions[member];
@@ -270,6 +398,7 @@ impl Broker {
         let selector = self.clients.subscriptions[head].selector.as_ref();
         self.topics[topic].subscribers.push(head, selector);
         self.clients.bundle(head).topics.insert(topic);
+        work::charge(work::VISIT);
         self.listeners.joined += 1;
         self.tell_new_consumer(Source::Topic(topic), head);
     }
@@ -313,7 +442,22 @@ impl Broker {
     /// Whether a new destination may be joined with all who listen to names like it.
     pub(in crate::broker) fn check_welcome(&mut self, address: Address<'_>) -> Result<(), Refusal> {
         let count = self.listeners.of(address.kind).find(address.name).len();
+        if address.kind == DestinationKind::Queue {
+            self.listeners
+                .check_members(count, self.limits.members_max)?;
+        }
         self.check_joins(count + self.collections_joined(address))
+    }
+
+    /// Whether a new consumer may read this many queues or durable subscriptions.
+    pub(in crate::broker) fn check_new_members(
+        &self,
+        count: usize,
+        selector: Option<&Arc<Selector>>,
+    ) -> Result<(), Refusal> {
+        let more = count * Subscription::member_weight(selector);
+        self.listeners
+            .check_members(more, self.limits.members_max / 4 * 3)
     }
 
     pub(in crate::broker) fn check_joins(&self, more: usize) -> Result<(), Refusal> {
@@ -342,7 +486,10 @@ impl Broker {
                 self.advisories.pattern_gone(pattern);
             }
         }
-        self.listeners.joined -= bundle.members.len() + bundle.topics.len();
+        self.listeners.joined -= bundle.joins();
+        self.listeners.members -= (bundle.members.len() + bundle.unjoined_queues.len())
+            * Subscription::member_weight(subscription.selector.as_ref());
+        self.listeners.joining.remove(&head);
         for topic in &bundle.topics {
             self.topics[*topic].subscribers.remove(head);
             self.tell_consumer(Source::Topic(*topic), subscription, Change::Gone);
@@ -382,6 +529,10 @@ impl Broker {
             } else {
                 self.refill(next, effects);
             }
+            work::charge(work::VISIT);
+            if work::is_step_used_up() && self.clients.bundle(head).is_waiting() {
+                return self.defer_bundle(head);
+            }
         }
     }
 
@@ -389,9 +540,61 @@ impl Broker {
     pub(in crate::broker) fn dismiss_members(&mut self, queue: Key<Feed>) {
         let members: Vec<Key<Subscription>> = self.feeds[queue].consumers.iter().copied().collect();
         for member in members {
-            let left = self.clients.part(member, queue);
+            self.dismiss_member(queue, member);
+        }
+    }
+
+    fn dismiss_member(&mut self, feed: Key<Feed>, member: Key<Subscription>) {
+        work::charge(2 * work::VISIT);
+        let left = self.clients.part(member, feed);
+        self.listeners.joined -= 1;
+        self.listeners.members -= Subscription::member_weight(left.selector.as_ref());
+        self.leave_feed(feed, member, &left);
+    }
+
+    /// A subscription that is about to end leaves destinations until the step is used up. It stays where a successor
+    /// could otherwise overtake the messages that it is going to return.
+    pub(in crate::broker) fn leave_some(
+        &mut self,
+        head: Key<Subscription>,
+        effects: &mut Vec<Effect>,
+    ) {
+        let Some(bundle) = self
+            .clients
+            .subscriptions
+            .get_mut(head)
+            .and_then(|it| it.bundle.as_mut())
+        else {
+            return;
+        };
+        bundle.is_leaving = true;
+        while !work::is_step_used_up()
+            && let Some(topic) = self.clients.bundle(head).topics.pop_first()
+        {
+            work::charge(work::VISIT);
             self.listeners.joined -= 1;
-            self.leave_feed(queue, member, &left);
+            self.topics[topic].subscribers.remove(head);
+            self.tell_leaving_consumer(Source::Topic(topic), head);
+        }
+        let mut after = Unbounded;
+        while !work::is_step_used_up()
+            && let Some((&key, &member)) = self
+                .clients
+                .bundle(head)
+                .members
+                .range((after, Unbounded))
+                .next()
+        {
+            after = Excluded(key);
+            let feed = &self.feeds[key];
+            let keeps_order = feed.exclusive() == Some(member)
+                || feed.groups.owned_by(member) > 0
+                || !matches!(feed.owner, Owner::Queue(_));
+            if feed.in_flight == 0 || !keeps_order {
+                self.dismiss_member(key, member);
+                self.tell_leaving_consumer(Source::Feed(key), head);
+                self.dispatch(key, effects);
+            }
         }
     }
 
@@ -420,11 +623,12 @@ fn check(subscribe: &Subscribe, addresses: &[Address<'_>]) -> Result<(), Refusal
 }
 
 /// Looks only at names that begin as the pattern does.
-fn matching<'a, T: 'a>(
+pub(in crate::broker) fn matching<'a, T: 'a>(
     candidates: impl Iterator<Item = (&'a Arc<str>, &'a Key<T>)>,
     pattern: &Pattern,
 ) -> impl Iterator<Item = Key<T>> {
     candidates
+        .inspect(|_| work::charge(work::SCAN))
         .filter(|(name, _)| pattern.matches(name))
         .map(|(_, key)| *key)
 }

@@ -14,7 +14,7 @@ use crate::{
     Acknowledge, Boot, Broker, Command, ConnectionId, Decision, Delivery, DeliveryId,
     DestinationKind, DestinationStatus, Disposition, Effect, Limits, LoadRequest, Note, Operation,
     Policies, Progress, Receipt, Refusal, Send, Settings, Subscribe, SubscriptionId, TransactionId,
-    Xa, XaStep, Xid,
+    WorkAudit, Xa, XaStep, Xid,
 };
 
 pub(super) const A: ConnectionId = ConnectionId(1);
@@ -65,6 +65,8 @@ pub(super) struct Harness {
     pub(super) refusals: Vec<Refusal>,
     /// Whether a refusal ends the session, as that of a STOMP client. Else tests go on.
     pub(super) ends_refused: bool,
+    /// Whether deferred work is done after each event, and commands wait for it, as in a node.
+    pub(super) continues: bool,
     pub(super) browse_ends: usize,
     pub(super) chunks: VecDeque<Option<Bytes>>,
     pub(super) read_only: Vec<Receipt>,
@@ -102,6 +104,7 @@ impl Harness {
             receipts: Vec::new(),
             refusals: Vec::new(),
             ends_refused: false,
+            continues: true,
             browse_ends: 0,
             chunks: VecDeque::new(),
             read_only: Vec::new(),
@@ -139,10 +142,9 @@ impl Harness {
     // What clients do.
 
     pub(super) fn step(&mut self, connection: ConnectionId, command: Command) {
-        let mut effects = Vec::new();
-        self.broker
-            .step(connection, command, self.now_ms, &mut effects);
-        self.take(effects);
+        let next = (connection, &command);
+        while self.continues && self.audit(|it, now_ms, out| it.postpones(next, now_ms, out)) {}
+        self.audit(|it, now_ms, out| it.step(connection, command, now_ms, out));
     }
 
     pub(super) fn receipt(&mut self) -> Receipt {
@@ -308,18 +310,30 @@ impl Harness {
 
     /// One step of an operation; the answer comes under the token.
     pub(super) fn operate(&mut self, operation: &Operation) -> u64 {
-        let (token, mut effects) = (self.receipt().0, Vec::new());
+        let token = self.receipt().0;
         self.operating.insert(token);
         let request = Request::Operate(operation.clone().into());
-        self.broker
-            .request(token, request, self.now_ms, &mut effects);
-        self.take(effects);
+        self.audit(|it, now_ms, out| it.request(token, request, now_ms, out));
         token
     }
 
     // What the node does.
 
-    pub(super) fn take(&mut self, effects: Vec<Effect>) {
+    /// Runs one event, which must do a bounded amount of work.
+    fn audit<T>(&mut self, event: impl FnOnce(&mut Broker, u64, &mut Vec<Effect>) -> T) -> T {
+        let (audit, mut effects) = (WorkAudit::begin(), Vec::new());
+        let result = event(&mut self.broker, self.now_ms, &mut effects);
+        audit.end();
+        self.take(effects);
+        result
+    }
+
+    pub(super) fn take(&mut self, mut effects: Vec<Effect>) {
+        while self.continues && self.broker.has_deferred() {
+            let audit = WorkAudit::begin();
+            self.broker.continue_deferred(self.now_ms, &mut effects);
+            audit.end();
+        }
         for effect in effects {
             match effect {
                 Effect::Receipt {
@@ -400,9 +414,7 @@ impl Harness {
             return false;
         };
         self.apply(batch);
-        let mut effects = Vec::new();
-        self.broker.committed(sequence, self.now_ms, &mut effects);
-        self.take(effects);
+        self.audit(|it, now_ms, out| it.committed(sequence, now_ms, out));
         true
     }
 
@@ -451,10 +463,7 @@ impl Harness {
             return false;
         };
         let (pairs, more) = read.unwrap_or_else(|| self.read(&request));
-        let mut effects = Vec::new();
-        self.broker
-            .loaded(request.token, pairs, more, self.now_ms, &mut effects);
-        self.take(effects);
+        self.audit(|it, now_ms, out| it.loaded(request.token, pairs, more, now_ms, out));
         true
     }
 
@@ -465,9 +474,7 @@ impl Harness {
 
     pub(super) fn tick(&mut self, now_ms: u64) {
         self.now_ms = now_ms;
-        let mut effects = Vec::new();
-        self.broker.tick(now_ms, &mut effects);
-        self.take(effects);
+        self.audit(Broker::tick);
     }
 
     /// The master dies; of what is not committed, `survivors` entries are

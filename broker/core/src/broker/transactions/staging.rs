@@ -23,10 +23,17 @@ use crate::state::discard::DiscardReason;
 use crate::state::outbox::Safe;
 use crate::state::transaction::{Prepared, Settling, Staged, Target, Transaction};
 use crate::util::slab::Key;
+use crate::util::work::{self, WorkBudget};
 
 /// The sends that one batch publishes.
 const PAGE_SENDS_MAX: usize = 2_000;
 const PAGE_BYTES_MAX: usize = 1 << 20;
+
+/// The work of publishing a transaction's messages that one step takes on.
+const COMMIT_WORK: u64 = 5 * work::STEP;
+
+/// That work is estimated at every so many sends.
+const ESTIMATED_EVERY: u64 = 8;
 
 #[derive(Debug, Default)]
 pub(in crate::broker) struct Staging {
@@ -97,7 +104,17 @@ impl Broker {
         let held = transaction.sends_bytes + bytes;
         // When all transactions together hold a lot, smaller ones are staged too.
         let is_crowded = self.memory.transactions > limit.saturating_mul(8) && held > limit / 64;
-        (transaction.staged.is_some() || send.template.is_some() || held > limit || is_crowded)
+        // A commit publishes all unstaged sends in one step.
+        let sends = transaction.sends.len() as u64 + 1;
+        let is_costly = || {
+            sends.is_multiple_of(ESTIMATED_EVERY)
+                && sends * self.fan_out_work(send.target, &send.message) > COMMIT_WORK
+        };
+        (transaction.staged.is_some()
+            || send.template.is_some()
+            || held > limit
+            || is_crowded
+            || is_costly())
             && !self.is_temporary(send.target)
     }
 
@@ -263,9 +280,10 @@ impl Broker {
             self.note_large_commit(&release.staged);
         }
         let others = self.staging.releases.len();
+        let budget = WorkBudget::of(COMMIT_WORK);
         for (key, value) in pairs {
             // A send that began a fan-out must not be overtaken by the next one.
-            if self.is_batch_full() || self.staging.releases.len() > others {
+            if self.is_batch_full() || self.staging.releases.len() > others || budget.is_used_up() {
                 more = true;
                 break;
             }

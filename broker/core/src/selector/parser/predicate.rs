@@ -7,6 +7,7 @@ use super::{
 use crate::compatibility::Difference;
 use crate::selector::expression::{Between, In, Like};
 use crate::selector::like::Pattern;
+use crate::selector::list::List;
 
 /// What IN and LIKE look at.
 const TEXT_OR_NUMBER: &str = "a string or a number";
@@ -85,7 +86,7 @@ impl Parser<'_> {
         Ok(Expression::In(Box::new(In {
             value: value.expression,
             negated,
-            list: list.into(),
+            list: List::new(list),
         })))
     }
 

@@ -193,7 +193,6 @@ fn nesting_has_a_limit() {
     let levels = SELECTOR_DEPTH_MAX;
     let too_deep = format!("the expression is nested more than {levels} levels deep");
     for (open, inner, close) in [
-        ("(", "a", ")"),
         ("NOT ", "a", ""),
         ("NOT(", "a", ")"),
         ("- ", "a = 1", ""),
@@ -203,7 +202,7 @@ fn nesting_has_a_limit() {
         ("a = (NOT ", "b", ")"),
         ("(a BETWEEN 1 AND ", "1", ")"),
     ] {
-        for count in [levels + 1, 4_000] {
+        for count in [3 * levels, 4_000] {
             let whole = open.repeat(count) + inner + &close.repeat(count);
             let text = if whole.len() <= SELECTOR_BYTES_MAX {
                 whole
@@ -249,4 +248,40 @@ fn a_message_shows_a_part_of_what_is_long() {
     let expected =
         format!("invalid selector \"{shown}…\" at column 3010: expected a value, found \">\"");
     assert_eq!(error.to_string(), expected);
+}
+
+#[test]
+fn a_chain_of_one_operator_is_flat_in_any_parentheses() {
+    for (operator, comparison, expected) in [("OR", "=", true), ("AND", "<>", false)] {
+        let term = |number| format!("(a {comparison} {number})");
+        let left = (1..3_000).fold(term(0), |all, it| {
+            format!("({all} {operator} {})", term(it))
+        });
+        let right = (1..3_000).fold(term(0), |all, it| {
+            format!("({} {operator} {all})", term(it))
+        });
+        for text in [left, right] {
+            let selector = Selector::parse(&text, StringNumbers::Keep)
+                .unwrap()
+                .unwrap();
+            assert_eq!(selector.size.height, 3);
+            let truths = [0, 2_999, 3_000].map(|it| selector.matches(&|_| crate::Value::Long(it)));
+            assert_eq!(truths, [expected, expected, !expected]);
+        }
+    }
+}
+
+#[test]
+fn the_memory_of_a_long_selector_counts_and_its_searches_are_limited() {
+    let text = "a LIKE '%x%' OR ".repeat(1_000) + "a LIKE '%y'";
+    let selector = Selector::parse(&text, StringNumbers::Keep)
+        .unwrap()
+        .map(std::sync::Arc::new);
+    assert!(Selector::bytes(selector.as_ref()) > 8 * text.len());
+    let selector = selector.unwrap();
+    let truth = |bytes| {
+        let value = "y".repeat(bytes);
+        selector.evaluate(&|_| crate::Value::Str(&value))
+    };
+    assert_eq!((truth(1_000), truth(1 << 20)), (Some(true), None));
 }

@@ -20,13 +20,20 @@ use crate::util::slab::Key;
 pub(crate) struct Bundle {
     pub(crate) members: BTreeMap<Key<Feed>, Key<Subscription>>,
     pub(crate) topics: BTreeSet<Key<Topic>>,
+    /// Destinations that matched when it began, and that later steps join. They count towards the limits already.
+    pub(crate) unjoined_queues: BTreeSet<Key<Feed>>,
+    pub(crate) unjoined_topics: BTreeSet<Key<Topic>>,
+    /// A later step joins these, and gives the waiting members their turns.
+    pub(crate) is_deferred: bool,
+    /// It is about to end, and gets no more messages.
+    pub(crate) is_leaving: bool,
     /// Of all these, the ones that the client named in full.
     pub(crate) named: BTreeSet<Source>,
     /// Destinations that come to be and match one of them join.
     pub(crate) patterns: Vec<(DestinationKind, Pattern)>,
     /// The durable subscription whose parts it reads, if it is to one.
     pub(crate) collection: Option<Key<Collection>>,
-    /// Members without credit, in the order of their turns; the subscription itself for its copies.
+    /// Members without credit, in the order of their turns; the subscription itself for its copies. Some may be gone.
     waiting: VecDeque<Key<Subscription>>,
     /// It may take one message, though others wait.
     turn: Option<Key<Subscription>>,
@@ -37,7 +44,7 @@ pub(crate) struct Bundle {
 impl Bundle {
     /// Whether it need not wait for others.
     pub(crate) fn is_turn(&self, member: Key<Subscription>) -> bool {
-        self.waiting.is_empty() || self.turn == Some(member)
+        (self.waiting.is_empty() || self.turn == Some(member)) && !self.is_leaving
     }
 
     /// It waits for its turn, and is not waiting yet.
@@ -46,7 +53,7 @@ impl Bundle {
     }
 
     pub(crate) fn is_waiting(&self) -> bool {
-        !self.waiting.is_empty()
+        !self.waiting.is_empty() && !self.is_leaving
     }
 
     /// The next one has its turn.
@@ -60,9 +67,21 @@ impl Bundle {
         self.turn = None;
     }
 
-    /// The member of this queue is no more.
-    pub(crate) fn leave(&mut self, queue: Key<Feed>, member: Key<Subscription>) {
+    /// How many destinations it has joined or will join.
+    pub(crate) fn joins(&self) -> usize {
+        self.members.len()
+            + self.topics.len()
+            + self.unjoined_queues.len()
+            + self.unjoined_topics.len()
+    }
+
+    /// Removes the member of this queue. Its place in the line stays until most places are those of former members.
+    pub(crate) fn leave(&mut self, queue: Key<Feed>, exists: impl Fn(Key<Subscription>) -> bool) {
         self.members.remove(&queue);
-        self.waiting.retain(|waiting| *waiting != member);
+        if self.is_leaving {
+            self.waiting.clear();
+        } else if self.waiting.len() > 2 * self.members.len() {
+            self.waiting.retain(|waiting| exists(*waiting));
+        }
     }
 }

@@ -1,7 +1,10 @@
 //! Subscriptions that share the credit of one.
 
+use std::sync::Arc;
+
 use super::{Clients, NewSubscription, Room, Share, Source, Subscription};
 use crate::limits::Limits;
+use crate::selector::Selector;
 use crate::state::connection::bundle::Bundle;
 use crate::state::entry::Memory;
 use crate::state::queue::feed::{Feed, Lane};
@@ -18,6 +21,11 @@ impl Subscription {
     /// The subscription to several destinations that this one is, or belongs to.
     pub(crate) fn head(&self) -> Option<Key<Self>> {
         self.share.map(|share| share.head)
+    }
+
+    /// What each of its members counts towards `members_max`. A selector needs a view of each queue.
+    pub(crate) fn member_weight(selector: Option<&Arc<Selector>>) -> usize {
+        if selector.is_some() { 4 } else { 1 }
     }
 
     /// What its client named in full, and counts on to be there as long as it is. What a member
@@ -86,8 +94,12 @@ impl Clients {
     /// A member is no more: its queue is not.
     pub(crate) fn part(&mut self, member: Key<Subscription>, queue: Key<Feed>) -> Subscription {
         let head = self.head(member).expect("only a member parts");
-        self.bundle(head).leave(queue, member);
         let left = self.subscriptions.remove(member);
+        let mut bundle = self.subscriptions[head].bundle.take();
+        if let Some(bundle) = &mut bundle {
+            bundle.leave(queue, |key| self.subscriptions.get(key).is_some());
+        }
+        self.subscriptions[head].bundle = bundle;
         left.expect("it was looked at above")
     }
 
@@ -108,7 +120,7 @@ impl Clients {
         }
     }
 
-    /// Who may take one message now, if somebody waits and there is credit.
+    /// Who may take one message now, if somebody waits and there is credit. It may be a member that is gone.
     pub(crate) fn next_turn(
         &mut self,
         head: Key<Subscription>,
@@ -119,7 +131,11 @@ impl Clients {
             return None;
         }
         let next = self.bundle(head).next_turn()?;
-        if let Some(share) = &mut self.subscriptions[next].share {
+        if let Some(share) = self
+            .subscriptions
+            .get_mut(next)
+            .and_then(|it| it.share.as_mut())
+        {
             share.waits = false;
         }
         Some(next)

@@ -33,9 +33,6 @@ use crate::util::rest::Rest;
 use crate::util::ring::Ring;
 use crate::util::slab::Key;
 
-/// Expired messages that are taken out at a time: each may become a dead letter, and all of them one batch.
-const EXPIRED_BYTES_MAX: usize = 8 << 20;
-
 /// With priorities, every run of urgent messages in a backlog leaves a mark, although the subscriber is healthy.
 const PRIORITIZED_MARKS_FACTOR: usize = 100;
 
@@ -104,6 +101,17 @@ pub(crate) enum Owner {
     Queue(Queue),
     Durable(Durable),
     Shared(Shared),
+}
+
+impl Owner {
+    pub(crate) fn selector(&self) -> Option<&Selector> {
+        match self {
+            Self::Queue(_) => None,
+            Self::Durable(Durable { selector, .. }) | Self::Shared(Shared { selector, .. }) => {
+                selector.as_deref()
+            }
+        }
+    }
 }
 
 /// See the head of this file.
@@ -423,10 +431,8 @@ impl Feed {
                 Some(page)
             }
             Lane::Selected(view) => {
-                let view = self.views.get_mut(view)?;
-                let page = view.page(self.backlog.visible, limits, memory)?;
-                view.begin_loading(token, &page, memory);
-                Some(page)
+                self.views
+                    .page((view, token), self.backlog.visible, limits, memory)
             }
         }
     }
@@ -443,9 +449,13 @@ impl Feed {
             || self.groups.may_expire(now_ms)
     }
 
-    /// Takes out what has expired in memory, as [`take`](Self::take) does.
-    pub(crate) fn expire(&mut self, now_ms: u64, memory: &mut Memory) -> Vec<Entry> {
-        let mut room = EXPIRED_BYTES_MAX;
+    /// Takes out about `room` bytes that have expired in memory, as [`take`](Self::take) does.
+    pub(crate) fn expire(
+        &mut self,
+        now_ms: u64,
+        mut room: usize,
+        memory: &mut Memory,
+    ) -> Vec<Entry> {
         let mut expired = self.backlog.expire(now_ms, &mut room, memory);
         for entry in &expired {
             self.views.taken(entry.sequence, &entry.message, memory);
@@ -470,8 +480,8 @@ impl Feed {
     pub(crate) fn loaded(
         &mut self,
         lane: Lane,
-        mut loaded: Vec<Loaded>,
-        more_from: Option<u64>,
+        (mut loaded, more_from): (Vec<Loaded>, Option<u64>),
+        limits: &Limits,
         memory: &mut Memory,
     ) {
         if let Lane::Selected(view) = lane {
@@ -499,7 +509,8 @@ impl Feed {
                 entry.is_doubtful = backlog.is_doubtful(sequence);
                 entry
             });
-        self.views.page_in(view, entries, more_from, memory);
+        self.views
+            .page_in(view, (entries, more_from), limits, memory);
     }
 
     /// A view read from where the backlog would: before `first`, nothing is alive.

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use replicamq_proto::store::v1::Message;
 
 use crate::limits::Limits;
-use crate::message::priority::level;
+use crate::message::priority::{LEVELS, level};
 use crate::selector::{Redelivery, Selector};
 use crate::state::connection::Subscription;
 use crate::state::entry::{Entry, Held, Memory, take};
@@ -53,7 +53,12 @@ pub(crate) struct View {
     pub(crate) is_stirred: bool,
     /// They wait for a commit.
     pub(crate) is_waiting: bool,
+    /// It waits for its turn to read.
+    pub(crate) is_queued: bool,
 }
+
+/// For each level of a view, the first sequence that it takes of a page.
+pub(crate) type Begins = [Option<u64>; LEVELS];
 
 /// What a queue has in the store when a view of it begins.
 #[derive(Debug, Clone)]
@@ -69,7 +74,6 @@ pub(crate) struct Stored {
 struct Loading {
     token: u64,
     to: u64,
-    messages: usize,
     bytes: usize,
 }
 
@@ -88,6 +92,7 @@ impl View {
             is_in_order: false,
             is_stirred: false,
             is_waiting: false,
+            is_queued: false,
         }
     }
 
@@ -114,6 +119,12 @@ impl View {
         } else {
             self.levels[place].skip(entry.sequence);
         }
+    }
+
+    /// Leaves a new stored message to be read later, whether it selects it or not.
+    pub(crate) fn skip(&mut self, entry: &Entry) {
+        let place = self.place(&entry.message);
+        self.levels[place].skip(entry.sequence);
     }
 
     /// A message that is not in the store, or comes back to where this view has read already.
@@ -219,7 +230,9 @@ impl View {
         } else {
             self.levels.iter().position(needs)?
         };
-        self.levels[self.asked].page(visible, limits, memory)
+        let mut page = self.levels[self.asked].page(visible, limits, memory)?;
+        page.messages_max = Selector::page_size(Some(&self.selector), page.messages_max);
+        Some(page)
     }
 
     pub(crate) fn begin_loading(&mut self, token: u64, page: &Page, memory: &mut Memory) {
@@ -227,7 +240,6 @@ impl View {
         self.loading = Some(Loading {
             token,
             to: page.to,
-            messages: page.messages_max,
             bytes: page.bytes_max,
         });
     }
@@ -237,44 +249,56 @@ impl View {
         self.loading.as_ref().map(|loading| loading.token)
     }
 
-    /// The read was answered with `entries`, of which it takes what it selects. `more_from`: where
-    /// to read on, if the range was not read to its end.
-    pub(crate) fn page_in(
+    /// Ends the read under way. Returns the range that was read, and the level that it was for. `more_from` is
+    /// where to read on, if the store did not reach the end.
+    pub(crate) fn end_loading(
         &mut self,
-        entries: impl Iterator<Item = Entry>,
         more_from: Option<u64>,
         memory: &mut Memory,
-    ) {
-        let begins = self.begins(more_from);
+    ) -> (Range<u64>, usize) {
+        let (from, to) = self.reading().expect("a gap stays while it is read");
         let loading = self.loading.take().expect("an answer follows a question");
         memory.windows -= loading.bytes;
-        for entry in entries {
-            let place = self.place(&entry.message);
-            let is_new = begins[place].is_some_and(|begin| begin <= entry.sequence)
-                && !self.levels[place].ready.contains_key(&entry.sequence);
-            if is_new && self.selects(&entry) {
-                self.keep(entry, memory);
-            }
-        }
-        let read = self.levels.iter_mut().zip(begins);
-        for (level, _) in read.filter(|(_, begin)| begin.is_some()) {
-            level.pass(more_from.unwrap_or(loading.to));
-        }
+        (from..more_from.unwrap_or(to), self.asked)
     }
 
-    /// From where on each level takes what was read. It was for one, but others that would have to
-    /// read the same have theirs of it, too, as long as they have little.
-    fn begins(&self, more_from: Option<u64>) -> Vec<Option<u64>> {
-        let (from, to) = self.reading().expect("a gap stays while it is read");
-        let read = from..more_from.unwrap_or(to);
-        let loading = self.loading.as_ref().expect("it was just asked");
-        let levels = self.levels.iter().enumerate();
-        let begins = levels.map(|(place, level)| {
-            let begin = level.unread()?;
-            let takes = read.contains(&begin) && level.ready.len() <= loading.messages;
-            (place == self.asked || takes).then_some(begin)
-        });
-        begins.collect()
+    /// From where on each level takes a page. Those that would have to read the same range take it, as long as they
+    /// have little. `asked` takes it in any case.
+    pub(crate) fn begins(
+        &self,
+        read: &Range<u64>,
+        asked: Option<usize>,
+        limits: &Limits,
+    ) -> Begins {
+        let mut begins = [None; LEVELS];
+        for (place, level) in self.levels.iter().enumerate() {
+            let takes = |begin: &u64| read.contains(begin) && !level.is_full(limits);
+            begins[place] = level
+                .unread()
+                .filter(|it| asked == Some(place) || takes(it));
+        }
+        begins
+    }
+
+    /// Keeps a message of a page, if it is new to this view and selected. Returns whether it did.
+    pub(crate) fn page_in(&mut self, entry: &Entry, begins: &Begins, memory: &mut Memory) -> bool {
+        let place = self.place(&entry.message);
+        let is_kept = begins[place].is_some_and(|begin| begin <= entry.sequence)
+            && !self.levels[place].ready.contains_key(&entry.sequence)
+            && self.selects(entry);
+        if is_kept {
+            self.keep(entry.clone(), memory);
+        }
+        is_kept
+    }
+
+    /// The view was offered all messages of a page before `end`.
+    pub(crate) fn pass(&mut self, begins: &Begins, end: u64) {
+        for (level, begin) in self.levels.iter_mut().zip(begins) {
+            if begin.is_some_and(|begin| begin < end) {
+                level.pass(end);
+            }
+        }
     }
 
     /// Nothing in memory expires before.

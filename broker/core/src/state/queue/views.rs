@@ -2,18 +2,29 @@
 //!
 //! Most selectors of which there are thousands ask for one text in one header. A message with another
 //! text there passes them by unseen: what it costs does not grow with their number.
+//!
+//! Only a few views read at a time. The others wait in a queue, and take what is read at their own position.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 
 use replicamq_proto::store::v1::Message;
 
 use crate::limits::Limits;
-use crate::selector::{Selector, StringNumbers};
+use crate::selector::{LocalSelector, Selector, StringNumbers};
 use crate::state::entry::{Entry, Held, Memory};
-use crate::state::queue::view::{Stored, View};
+use crate::state::queue::backlog::{Page, page_max};
+use crate::state::queue::view::{Begins, Stored, View};
 use crate::state::selector_index::SelectorIndex;
 use crate::util::slab::{Key, Slab};
+use crate::util::work::{self, WorkBudget};
+
+/// The views of one queue that read at a time.
+const READERS_MAX: usize = 2;
+
+/// The waiting views that are offered another view's page.
+const SHARERS_MAX: usize = 2_000;
 
 /// What a consumer selects that wants everything.
 pub(crate) const EVERYTHING: &str = "TRUE";
@@ -28,12 +39,17 @@ pub(crate) fn everything() -> Option<Arc<Selector>> {
 #[derive(Debug)]
 pub(crate) struct Views {
     slab: Slab<View>,
-    by_text: BTreeMap<Box<str>, Key<View>>,
+    by_text: BTreeMap<LocalSelector, Key<View>>,
     index: SelectorIndex<View>,
     /// Those to whose consumers something may be new, each once.
     stirred: Vec<Key<View>>,
     /// The same for those that wait for a commit.
     waiting: Vec<Key<View>>,
+    /// Those that wait for their turn to read. Some may be gone.
+    queued: VecDeque<Key<View>>,
+    /// The one that has just left `queued`.
+    admitted: Option<Key<View>>,
+    readers: usize,
     /// Of all of them.
     consumers: usize,
     /// Nothing in the memory of any of them expires before.
@@ -42,7 +58,7 @@ pub(crate) struct Views {
 
 impl Views {
     pub(crate) fn is_loading(&self) -> bool {
-        self.slab.iter().any(|(_, view)| view.loading().is_some())
+        self.readers > 0
     }
 
     pub(crate) fn new() -> Self {
@@ -52,6 +68,9 @@ impl Views {
             index: SelectorIndex::new(),
             stirred: Vec::new(),
             waiting: Vec::new(),
+            queued: VecDeque::new(),
+            admitted: None,
+            readers: 0,
             consumers: 0,
             expires_first_ms: u64::MAX,
         }
@@ -88,6 +107,12 @@ impl Views {
         self.index.candidates(message).collect()
     }
 
+    /// An estimate of the work of offering them a message.
+    pub(crate) fn work(&self, message: &Message) -> u64 {
+        let candidates = self.index.candidates(message);
+        candidates.map(|key| self.slab[key].selector.work()).sum()
+    }
+
     /// A consumer comes. Of what is not stored, `volatile` has a copy each.
     pub(crate) fn join(
         &mut self,
@@ -110,7 +135,8 @@ impl Views {
         }
         self.expires_first_ms = self.expires_first_ms.min(view.expires_first_ms());
         let key = self.slab.insert(view);
-        self.by_text.insert(selector.as_str().into(), key);
+        self.by_text
+            .insert(LocalSelector(Arc::clone(selector)), key);
         self.index.insert(key, selector.asked_text());
         key
     }
@@ -133,7 +159,42 @@ impl Views {
         if view.is_waiting {
             self.waiting.retain(|waiting| *waiting != key);
         }
+        self.readers -= usize::from(view.loading().is_some());
         view.loading()
+    }
+
+    /// Begins the read that a view should make now, or queues the view for it.
+    pub(crate) fn page(
+        &mut self,
+        (key, token): (Key<View>, u64),
+        visible: u64,
+        limits: &Limits,
+        memory: &mut Memory,
+    ) -> Option<Page> {
+        let is_next = self.admitted.take() == Some(key) || self.queued.is_empty();
+        let view = self.slab.get_mut(key).filter(|it| !it.is_queued)?;
+        let page = view.page(visible, limits, memory)?;
+        if !is_next || self.readers >= READERS_MAX {
+            view.is_queued = true;
+            self.queued.push_back(key);
+            return None;
+        }
+        self.readers += 1;
+        view.begin_loading(token, &page, memory);
+        Some(page)
+    }
+
+    /// The next view whose turn it is to read, if another read may begin.
+    pub(crate) fn next_reader(&mut self) -> Option<Key<View>> {
+        while self.readers < READERS_MAX {
+            let key = self.queued.pop_front()?;
+            if let Some(view) = self.slab.get_mut(key) {
+                view.is_queued = false;
+                self.admitted = Some(key);
+                return Some(key);
+            }
+        }
+        None
     }
 
     /// Its consumers have nothing to get, or not before the next commit.
@@ -195,7 +256,10 @@ impl Views {
         let mut is_next = false;
         for key in self.of(&entry.message) {
             let view = &mut self.slab[key];
-            if view.selects(entry) {
+            if work::is_step_used_up() {
+                view.skip(entry);
+                self.stir(key);
+            } else if view.selects(entry) {
                 view.offer(entry.clone(), limits, memory);
                 let next = view.next(u64::MAX);
                 is_next |= next.is_some_and(|next| next.sequence == entry.sequence);
@@ -232,19 +296,70 @@ impl Views {
         }
     }
 
-    /// What was read for a view.
+    /// Offers a page to the view that read it, and to waiting views at the same position. What the budget leaves no
+    /// time for is read again.
     pub(crate) fn page_in(
         &mut self,
         key: Key<View>,
-        entries: impl Iterator<Item = Entry>,
-        more_from: Option<u64>,
+        (mut entries, more_from): (impl Iterator<Item = Entry>, Option<u64>),
+        limits: &Limits,
         memory: &mut Memory,
     ) {
-        if let Some(view) = self.slab.get_mut(key) {
-            view.page_in(entries, more_from, memory);
-            self.expires_first_ms = self.expires_first_ms.min(view.expires_first_ms());
-            self.stir(key);
+        let Some(view) = self.slab.get_mut(key) else {
+            return;
+        };
+        self.readers -= 1;
+        let (read, asked) = view.end_loading(more_from, memory);
+        let own = view.begins(&read, Some(asked), limits);
+        let sharers = self.sharers(&read, limits);
+        let budget = WorkBudget::default();
+        let (mut shared_bytes, (_, shared_bytes_max)) = (0, page_max(limits));
+        for entry in entries.by_ref() {
+            self.slab[key].page_in(&entry, &own, memory);
+            let candidates = (!sharers.is_empty()).then(|| self.index.candidates(&entry.message));
+            for sharer in candidates.into_iter().flatten() {
+                work::charge(work::SCAN);
+                if let Some(begins) = sharers.get(&sharer)
+                    && self.slab[sharer].page_in(&entry, begins, memory)
+                {
+                    work::charge(work::VISIT);
+                    shared_bytes += entry.bytes;
+                }
+            }
+            if budget.is_used_up() || shared_bytes > shared_bytes_max {
+                break;
+            }
         }
+        let end = entries.next().map_or(read.end, |next| next.sequence);
+        for (taker, begins) in sharers.iter().chain([(&key, &own)]) {
+            let view = &mut self.slab[*taker];
+            view.pass(begins, end);
+            self.expires_first_ms = self.expires_first_ms.min(view.expires_first_ms());
+            if *taker == key || view.has_next() {
+                self.stir(*taker);
+            }
+        }
+    }
+
+    /// The waiting views that would read within this range next, as many as one step can evaluate for a message.
+    fn sharers(&self, read: &Range<u64>, limits: &Limits) -> BTreeMap<Key<View>, Begins> {
+        let mut total = 0;
+        let queued = self.queued.iter().take(SHARERS_MAX);
+        let sharers = queued.filter_map(|key| {
+            let view = self.slab.get(*key)?;
+            let begins = view.begins(read, None, limits);
+            begins
+                .iter()
+                .any(Option::is_some)
+                .then_some((*key, view, begins))
+        });
+        sharers
+            .take_while(|(_, view, _)| {
+                total += view.selector.work();
+                total <= work::STEP
+            })
+            .map(|(key, _, begins)| (key, begins))
+            .collect()
     }
 
     /// From now on what was sent first comes first, or what is urgent does.
