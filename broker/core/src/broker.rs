@@ -4,11 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use crate::api::command::{BodyStep, Command, Disposition, Peer};
+use crate::api::command::{BodyStep, Command, Peer};
 use crate::api::effect::Effect;
-use crate::api::ids::{ConnectionId, Receipt, TransactionId};
-use crate::api::mqtt::Step;
-use crate::api::network::BridgeCommand;
+use crate::api::ids::{ConnectionId, Receipt};
 use crate::api::refusal::Refusal;
 use crate::keyspace;
 use crate::limits::Limits;
@@ -37,6 +35,7 @@ use crate::util::slab::{Key, Slab};
 use admin::Admin;
 use advisory::{Advisories, Change};
 use body::Transfers;
+use classify::{is_patient, transaction_of};
 use destinations::consumer_queue::ConsumerQueues;
 use destinations::evict::Eviction;
 use destinations::temporary::Temporaries;
@@ -61,6 +60,7 @@ mod admin;
 mod advisory;
 mod body;
 mod boot;
+mod classify;
 mod commit;
 mod connector;
 mod deferred;
@@ -84,6 +84,7 @@ mod tests;
 pub use admin::request::export::unreplicated;
 pub use admin::status::{DestinationDetails, DestinationStatus, DurableStatus};
 pub use boot::{Boot, BootError};
+pub(crate) use classify::owed;
 pub use outbound::dead_letter::{DEAD_LETTER_COPY, DEAD_LETTER_HEADERS};
 
 /// What a master does for clients. Lives as long as one mastership: a new
@@ -539,110 +540,5 @@ impl Broker {
             limit: self.limits.name_bytes_max as u64,
             cure: "choose a shorter one",
         })
-    }
-}
-
-/// Whether nobody waits for what the command stores: an acknowledgement that
-/// asks for no receipt. It may ride with the next batch that somebody waits for.
-fn is_patient(command: &Command) -> bool {
-    match command {
-        Command::Written { .. } | Command::Credit { .. } => true,
-        Command::Bridge(command) => matches!(**command, BridgeCommand::Confirmed(_)),
-        Command::Mqtt(request) => matches!(request.step, Step::Complete(_)),
-        Command::Acknowledge(acknowledge) => {
-            acknowledge.receipt.is_none()
-                && acknowledge.transaction.is_none()
-                && acknowledge.disposition == Disposition::Accepted
-        }
-        Command::Connect { .. }
-        | Command::Disconnect
-        | Command::Send(_)
-        | Command::Subscribe(_)
-        | Command::Unsubscribe { .. }
-        | Command::DeleteDurable { .. }
-        | Command::Durable(_)
-        | Command::Create { .. }
-        | Command::Delete { .. }
-        | Command::Withdraw { .. }
-        | Command::Produce { .. }
-        | Command::Finish { .. }
-        | Command::Begin { .. }
-        | Command::Commit { .. }
-        | Command::Abort { .. }
-        | Command::Spoil { .. }
-        | Command::Xa(_)
-        | Command::Recover { .. }
-        | Command::Body(_)
-        | Command::SetPrincipal(_)
-        | Command::Lost
-        | Command::Flush { .. } => false,
-    }
-}
-
-/// The transaction that a command adds to.
-fn transaction_of(command: &Command) -> Option<TransactionId> {
-    match command {
-        Command::Send(send) => send.transaction,
-        Command::Acknowledge(acknowledge) => acknowledge.transaction,
-        Command::Spoil { transaction, .. } => Some(*transaction),
-        Command::Body(BodyStep::Refuse { transaction, .. }) => *transaction,
-        Command::Connect { .. }
-        | Command::Disconnect
-        | Command::Subscribe(_)
-        | Command::Unsubscribe { .. }
-        | Command::DeleteDurable { .. }
-        | Command::Durable(_)
-        | Command::Credit { .. }
-        | Command::Create { .. }
-        | Command::Delete { .. }
-        | Command::Withdraw { .. }
-        | Command::Produce { .. }
-        | Command::Finish { .. }
-        | Command::Written { .. }
-        | Command::Begin { .. }
-        | Command::Commit { .. }
-        | Command::Abort { .. }
-        | Command::Xa(_)
-        | Command::Recover { .. }
-        | Command::Body(_)
-        | Command::Bridge(_)
-        | Command::Mqtt(_)
-        | Command::SetPrincipal(_)
-        | Command::Lost
-        | Command::Flush { .. } => None,
-    }
-}
-
-/// The receipt that a command asks for.
-pub(crate) fn owed(command: &Command) -> Option<Receipt> {
-    match command {
-        Command::Connect { receipt, .. }
-        | Command::Recover { receipt }
-        | Command::Flush { receipt } => Some(*receipt),
-        Command::Xa(xa) => Some(xa.receipt),
-        Command::Durable(request) => Some(request.receipt),
-        Command::Bridge(command) => command.receipt(),
-        Command::Mqtt(request) => request.receipt,
-        Command::Send(send) => send.receipt,
-        Command::Subscribe(subscribe) => subscribe.receipt,
-        Command::Acknowledge(acknowledge) => acknowledge.receipt,
-        Command::Unsubscribe { receipt, .. }
-        | Command::DeleteDurable { receipt, .. }
-        | Command::Create { receipt, .. }
-        | Command::Delete { receipt, .. }
-        | Command::Produce { receipt, .. }
-        | Command::Finish { receipt, .. }
-        | Command::Begin { receipt, .. }
-        | Command::Commit { receipt, .. }
-        | Command::Abort { receipt, .. }
-        | Command::Body(BodyStep::Refuse { receipt, .. })
-        | Command::Spoil { receipt, .. } => *receipt,
-        Command::Credit { drained, .. } => *drained,
-        Command::Disconnect
-        | Command::Written { .. }
-        | Command::Withdraw { .. }
-        | Command::SetPrincipal(_)
-        | Command::Lost
-        | Command::Body(_) => None,
     }
 }

@@ -91,7 +91,7 @@ const NODE_WORK: u64 = 15;
 /// The memory of a short condition, which the limit on subscriptions bounds.
 const SHORT_TREE_BYTES: usize = 256;
 
-/// The longest header name and value together that an index keeps a copy of.
+/// A longer name and value are not indexed, because every destination of a wildcard subscription would hold a copy.
 const INDEXED_BYTES_MAX: usize = 512;
 
 /// What a text is where a number or a boolean is on the other side.

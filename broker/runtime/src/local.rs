@@ -73,7 +73,7 @@ impl LocalConnection {
         let local = Self {
             id,
             meter: inbox.new_meter(id),
-            inbox,
+            inbox: inbox.for_connection(),
             lease,
             is_closed: AtomicBool::new(false),
             is_revoked: AtomicBool::new(false),

@@ -23,6 +23,7 @@ mod network;
 mod observe;
 mod operators;
 mod ports;
+mod postponed;
 mod rejoin;
 mod reloads;
 mod site;

@@ -67,8 +67,9 @@ impl Default for WorkBudget {
 }
 
 impl WorkBudget {
+    /// An allowance of so many units, each of which is roughly a nanosecond.
     #[inline]
-    pub(crate) fn of(units: u64) -> Self {
+    pub fn of(units: u64) -> Self {
         Self {
             end: CHARGED.get() + units,
         }

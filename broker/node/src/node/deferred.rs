@@ -1,6 +1,6 @@
 //! Spreads the broker's long work over turns, so that commits and other clients' commands come between its steps.
 
-use replicamq_core::{Command, ConnectionId, LoadRequest};
+use replicamq_core::{Broker, Command, ConnectionId, LoadRequest};
 
 use super::{Node, Service, TOKEN_BITS};
 use crate::event::{Effect, Now};
@@ -9,22 +9,15 @@ use crate::event::{Effect, Now};
 const READS_MAX: usize = 4;
 
 impl Node {
-    /// Whether the next [`Node::seal`] continues work that the broker has left.
-    #[must_use]
-    pub fn has_deferred(&self, now: Now) -> bool {
-        matches!(&self.service, Service::Open(open) if open.broker.has_deferred())
-            && self.accepts_commands(now)
-    }
-
     pub(super) fn continue_deferred(&mut self, now: Now, effects: &mut Vec<Effect>) {
-        if self.has_deferred(now) {
+        if self.broker().is_some_and(Broker::has_deferred) && self.accepts_commands(now) {
             self.catch_up(now);
             self.with_broker(|broker, out| broker.continue_deferred(now.unix_ms, out));
             self.pass_on(effects);
         }
     }
 
-    /// See [`Broker::postpones`](replicamq_core::Broker::postpones). Call it only while commands are accepted.
+    /// See [`Broker::postpones`]. Call it only while commands are accepted.
     #[inline]
     pub fn postpones(
         &mut self,

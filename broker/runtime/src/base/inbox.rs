@@ -31,6 +31,10 @@ pub(crate) const BULK_BYTES: usize = 8 << 10;
 /// The bulk input that can be ahead of a small request in the inbox.
 const BULK_LANE_BYTES: usize = 1 << 20;
 
+/// The input of one connection that can wait for the node loop, and the least that one input counts for.
+const SHARE_BYTES: usize = 256 << 10;
+const INPUT_BYTES_MIN: usize = 1 << 10;
+
 /// Runs and removes a connection's commands, if the node loop is waiting on the calling thread. Returns whether it did.
 pub(crate) type Direct = fn(ConnectionId, &mut Vec<Command>) -> bool;
 
@@ -42,11 +46,11 @@ pub(crate) enum Input {
         connection: ConnectionId,
         outbox: mpsc::Sender<Vec<Effect>>,
     },
-    /// It asks something. The permit stands for the bytes, until the loop took them.
+    /// It asks something. The permits stand for the bytes in the inbox and in its own share, until the commands have run.
     Commands {
         connection: ConnectionId,
         commands: Vec<Command>,
-        permit: OwnedSemaphorePermit,
+        permits: [OwnedSemaphorePermit; 2],
         /// For bulk input. The loop keeps it while the log is congested, which slows down only such clients.
         lane: Option<OwnedSemaphorePermit>,
     },
@@ -69,6 +73,8 @@ pub(crate) struct InboxSender {
     bytes: Arc<Semaphore>,
     bytes_max: usize,
     bulk_lane: Arc<Semaphore>,
+    /// Keeps a connection with slow commands from taking all of `bytes`.
+    share: Arc<Semaphore>,
     /// Reads of chunks do not queue behind sends, so a busy store delays no consumer.
     reads: mpsc::Sender<Input>,
     signals: Arc<Signals>,
@@ -96,6 +102,7 @@ pub(crate) fn inbox() -> (InboxSender, mpsc::Receiver<Input>) {
         bytes: Arc::new(Semaphore::new(bytes_max)),
         bytes_max,
         bulk_lane: Arc::new(Semaphore::new(BULK_LANE_BYTES)),
+        share: Arc::new(Semaphore::new(SHARE_BYTES)),
         signals: Arc::default(),
         direct: |_, _| false,
     };
@@ -115,6 +122,12 @@ impl InboxSender {
         (self.bytes_max, self.reads, self.signals) = (bytes_max, reads, signals);
         self.direct = direct;
         receiver
+    }
+
+    /// The sender of one connection, with a share of its own.
+    pub(crate) fn for_connection(self) -> Self {
+        let share = Arc::new(Semaphore::new(SHARE_BYTES));
+        Self { share, ..self }
     }
 
     pub(crate) fn new_meter(&self, connection: ConnectionId) -> Meter {
@@ -173,6 +186,10 @@ impl InboxSender {
             let bytes = u32::try_from(bytes.min(bytes_max)).expect("the limit fits");
             Arc::clone(of).acquire_many_owned(bytes)
         };
+        let share = bytes.clamp(INPUT_BYTES_MIN, SHARE_BYTES);
+        let share = Arc::clone(&self.share)
+            .acquire_many_owned(u32::try_from(share).expect("the limit fits"));
+        let share = share.await.map_err(|_| Retired)?;
         let mut lane = None;
         if bytes >= BULK_BYTES {
             let taken = take(&self.bulk_lane, BULK_LANE_BYTES).await;
@@ -182,7 +199,7 @@ impl InboxSender {
         self.send(Input::Commands {
             connection,
             commands,
-            permit: permit.map_err(|_| Retired)?,
+            permits: [permit.map_err(|_| Retired)?, share],
             lane,
         })
         .await
@@ -214,7 +231,10 @@ mod tests {
     #[tokio::test]
     async fn small_input_overtakes_bulk_input_while_the_lane_is_held() {
         let (sender, mut inputs) = inbox();
-        let submit = |id, bytes| sender.commands(ConnectionId(id), vec![], bytes);
+        let submit = |id, bytes| {
+            let sender = sender.clone().for_connection();
+            async move { sender.commands(ConnectionId(id), vec![], bytes).await }
+        };
         submit(1, BULK_LANE_BYTES).await.unwrap();
         let Some(Input::Commands { lane, .. }) = inputs.recv().await else {
             panic!("no commands arrived");
@@ -224,6 +244,20 @@ mod tests {
         assert!(futures::poll!(std::pin::pin!(submit(3, BULK_BYTES - 1))).is_ready());
         drop(lane);
         assert!(futures::poll!(bulk).is_ready());
+    }
+
+    #[tokio::test]
+    async fn a_connection_that_has_used_its_share_delays_only_itself() {
+        let (sender, mut inputs) = inbox();
+        let [slow, other] = [(); 2].map(|()| sender.clone().for_connection());
+        slow.commands(ConnectionId(1), vec![], SHARE_BYTES)
+            .await
+            .unwrap();
+        let mut next = std::pin::pin!(slow.commands(ConnectionId(1), vec![], 0));
+        assert!(futures::poll!(&mut next).is_pending());
+        other.commands(ConnectionId(2), vec![], 0).await.unwrap();
+        drop(inputs.recv().await);
+        assert!(futures::poll!(next).is_ready());
     }
 
     #[tokio::test]

@@ -19,6 +19,7 @@ use crate::network::Connectors;
 use crate::network::board::DialStatus;
 use crate::run::engine::direct;
 use crate::run::moderation::Moderation;
+use crate::run::postponed::Postponed;
 
 const RESPONSES_TIMEOUT: Duration = Duration::from_millis(100);
 
@@ -38,6 +39,7 @@ pub(crate) struct Clients {
     answered: Vec<ConnectionId>,
     /// See [`Input::Commands`].
     pub(super) held_lanes: Vec<OwnedSemaphorePermit>,
+    pub(super) postponed: Postponed,
     moderation: Arc<Moderation>,
 }
 
@@ -86,6 +88,7 @@ impl Clients {
             dirty: Vec::new(),
             answered: Vec::new(),
             held_lanes: Vec::new(),
+            postponed: Postponed::default(),
             moderation,
         }
     }
@@ -161,6 +164,7 @@ impl Clients {
             }
         };
         drop(inputs);
+        self.postponed = Postponed::default();
         self.connectors.close().await;
         self.in_process.close().await;
         let connections = self.outboxes.len();

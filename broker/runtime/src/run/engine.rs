@@ -21,7 +21,7 @@ use std::time::Duration;
 use anyhow::Context;
 use futures::FutureExt;
 use replicamq_cluster::SnapshotManifest;
-use replicamq_core::{Broker, DestinationKind};
+use replicamq_core::{Broker, DestinationKind, WorkBudget};
 use replicamq_node::{Effect, Event, Node, Now};
 use replicamq_quorum::{
     Effect as QuorumEffect, Epoch, Event as QuorumEvent, Position, Role, TransferError,
@@ -165,6 +165,7 @@ impl Runner {
             });
             let wakeup = wakeup.await;
             let engine = self.engine();
+            let budget = WorkBudget::default();
             engine.check_disk();
             if let Some(wakeup) = wakeup
                 && let Some(ended) = engine.on_wakeup(wakeup)?
@@ -183,7 +184,7 @@ impl Runner {
             engine.seal()?;
             engine.carry_out().await?;
             let slice_ms = engine.slice.measure(clock::monotonic_ms());
-            if engine.slice.is_used_up() {
+            if engine.slice.is_used_up() || budget.is_used_up() || engine.has_unfinished() {
                 engine.slice.yield_now().await;
                 engine.pause_for_heartbeats(slice_ms).await?;
             }
@@ -287,20 +288,7 @@ impl Engine {
         // The writes that were just reported may have used up the space.
         self.check_disk();
         self.drain_site();
-        for _ in 0..TURN_EVENTS_MAX {
-            if !self.clients.has_input() {
-                break;
-            }
-            let now = now();
-            self.slice.measure(now.monotonic_ms);
-            if self.slice.is_used_up() || !self.node.accepts_commands(now) {
-                break;
-            }
-            match self.clients.try_next() {
-                Some(input) => self.on_input(input, now),
-                None => break,
-            }
-        }
+        self.drain_clients();
         Ok(())
     }
 
@@ -348,8 +336,9 @@ impl Engine {
         match event {
             StorageEvent::Log(event) => self.on_quorum(event),
             StorageEvent::Loaded { token, pairs, more } => {
-                let event = Event::Loaded { token, pairs, more };
-                self.node.step(event, now(), &mut self.effects);
+                let (event, now) = (Event::Loaded { token, pairs, more }, now());
+                self.slice.note_input(now.monotonic_ms);
+                self.node.step(event, now, &mut self.effects);
                 if self.node.awaits_definitions() {
                     self.reloads.elected.notify_one();
                 }

@@ -15,7 +15,7 @@ use crate::broker::advisory::{Change, is_meant};
 use crate::broker::deferred::{Task, TaskOwner};
 use crate::broker::destinations::temporary::is_temporary;
 use crate::broker::subscriptions::subscribe::mismatch;
-use crate::pattern::{Pattern, PatternIndex, is_wild};
+use crate::pattern::{Pattern, is_wild};
 use crate::policy::pending_max::PendingLimits;
 use crate::selector::Selector;
 use crate::state::connection::bundle::Bundle;
@@ -23,47 +23,13 @@ use crate::state::connection::{Connection, NewSubscription, Source, Subscription
 use crate::state::outbox::Safe;
 use crate::state::queue::feed::{Feed, Owner};
 use crate::state::topic::Topic;
-use crate::state::topic::collection::Collection;
 use crate::state::transaction::Target;
 use crate::util::slab::Key;
 use crate::util::work;
 
-/// Subscriptions that want to hear of new destinations.
-#[derive(Debug, Default)]
-pub(in crate::broker) struct Listeners {
-    queues: PatternIndex<Key<Subscription>>,
-    topics: PatternIndex<Key<Subscription>>,
-    /// The same of durable subscriptions.
-    pub(in crate::broker) collections: PatternIndex<Key<Collection>>,
-    /// Wildcard consumer queues, by the virtual topics that they collect from.
-    pub(in crate::broker) wildcard_queues: PatternIndex<Key<Feed>>,
-    /// How often a destination is joined with a subscription.
-    pub(in crate::broker) joined: usize,
-    /// The weight of all members, as `members_max` counts it.
-    pub(in crate::broker) members: usize,
-    /// Subscriptions with topics that they have yet to join.
-    joining: BTreeSet<Key<Subscription>>,
-}
+mod listeners;
 
-impl Listeners {
-    fn check_members(&self, more: usize, limit: usize) -> Result<(), Refusal> {
-        if more == 0 || self.members + more <= limit {
-            return Ok(());
-        }
-        Err(Refusal::LimitReached {
-            what: "the number of queues that wildcard and composite consumers read, summed over all consumers,",
-            limit: limit as u64,
-            cure: "use fewer wildcard consumers, or give each a narrower wildcard",
-        })
-    }
-
-    fn of(&mut self, kind: DestinationKind) -> &mut PatternIndex<Key<Subscription>> {
-        match kind {
-            DestinationKind::Queue => &mut self.queues,
-            DestinationKind::Topic => &mut self.topics,
-        }
-    }
-}
+pub(in crate::broker) use listeners::Listeners;
 
 /// What an address names.
 #[derive(Debug, Default)]

@@ -8,13 +8,10 @@ use std::sync::Arc;
 
 use replicamq_proto::store::v1::Message;
 
-use crate::selector::{Identifier, Selector};
-use crate::state::selector_index::{SelectorIndex, Term};
+use crate::selector::Selector;
+use crate::state::selector_index::SelectorIndex;
 use crate::util::crowd::Crowd;
 use crate::util::slab::Key;
-
-/// Longer terms are not indexed, because every topic of a wildcard subscription would hold a copy.
-const TERM_BYTES_MAX: usize = 512;
 
 #[derive(Debug)]
 pub(crate) struct Roster<T> {
@@ -30,16 +27,6 @@ struct Filter<T> {
     /// The selectors of the members that have a term.
     selectors: BTreeMap<Key<T>, Arc<Selector>>,
     pinned: BTreeSet<Key<T>>,
-}
-
-fn term(selector: &Selector) -> Option<Term<'_>> {
-    selector.asked_text().filter(|(identifier, value)| {
-        let name_bytes = match identifier {
-            Identifier::Header(_) => 0,
-            Identifier::Property(name) => name.len(),
-        };
-        name_bytes + value.len() <= TERM_BYTES_MAX
-    })
 }
 
 impl<T> Default for Roster<T> {
@@ -62,7 +49,7 @@ impl<T> Deref for Roster<T> {
 impl<T> Roster<T> {
     pub(crate) fn push(&mut self, key: Key<T>, selector: Option<&Arc<Selector>>) {
         if let Some(selector) = selector
-            && let Some(term) = term(selector)
+            && let Some(term) = selector.asked_text()
         {
             let filter = self.filter.get_or_insert_with(|| {
                 let mut index = SelectorIndex::new();
@@ -90,7 +77,9 @@ impl<T> Roster<T> {
             self.filter = None;
         } else if let Some(filter) = &mut self.filter {
             let selector = filter.selectors.remove(&key);
-            filter.index.remove(key, selector.as_deref().and_then(term));
+            filter
+                .index
+                .remove(key, selector.as_deref().and_then(Selector::asked_text));
             filter.pinned.remove(&key);
         }
     }

@@ -2,12 +2,15 @@
 
 use std::iter::once;
 
-use replicamq_core::{BodyStep, Command, ConnectionId, Effect as ClientEffect, Note};
+use replicamq_core::{
+    BodyStep, Broker, Command, ConnectionId, Effect as ClientEffect, Note, WorkBudget,
+};
 use replicamq_node::{Event, Now};
 
-use super::Engine;
+use super::{Engine, TURN_EVENTS_MAX, now};
 use crate::admin::AdminError;
 use crate::base::inbox::Input;
+use crate::run::postponed::Then;
 use replicamq_transport::clock;
 
 impl Engine {
@@ -16,8 +19,7 @@ impl Engine {
         match input {
             Input::Opened { connection, outbox } => self.clients.register(connection, outbox),
             Input::Closed { connection } => {
-                self.clients.forget(connection);
-                self.on_commands(connection, once(Command::Disconnect), now);
+                self.on_commands(connection, (once(Command::Disconnect), Then::Close), now);
             }
             Input::Read {
                 connection,
@@ -26,18 +28,23 @@ impl Engine {
                 reply,
             } => {
                 self.clients.await_chunk(connection, reply);
-                let read = Command::Body(BodyStep::Read { body, index });
-                self.on_commands(connection, once(read), now);
+                self.ticker.note_activity();
+                self.clients.count(1);
+                self.on_command(
+                    connection,
+                    Command::Body(BodyStep::Read { body, index }),
+                    now,
+                );
             }
             Input::Commands {
                 connection,
                 commands,
-                permit,
+                permits,
                 lane,
             } => {
-                drop(permit);
                 self.clients.held_lanes.extend(lane);
-                self.on_commands(connection, commands.into_iter(), now);
+                let then = Then::Release { _permits: permits };
+                self.on_commands(connection, (commands.into_iter(), then), now);
             }
         }
     }
@@ -45,18 +52,106 @@ impl Engine {
     pub(super) fn on_commands(
         &mut self,
         connection: ConnectionId,
-        commands: impl ExactSizeIterator<Item = Command>,
+        (commands, then): (impl ExactSizeIterator<Item = Command>, Then),
         now: Now,
     ) {
         self.ticker.note_activity();
         self.clients.count(commands.len());
-        for command in commands {
-            let event = Event::Command {
-                connection,
-                command,
-            };
-            self.node.step(event, now, &mut self.effects);
+        if self.clients.postponed.contains(connection) {
+            let queue = self.clients.postponed.queue(connection);
+            queue.push_back((commands.collect(), then));
+        } else {
+            self.run_commands(connection, (commands, then), WorkBudget::default(), now);
         }
+    }
+
+    /// Runs commands until the budget is used up or one has to wait, and then postpones the connection.
+    fn run_commands(
+        &mut self,
+        connection: ConnectionId,
+        (mut commands, then): (impl Iterator<Item = Command>, Then),
+        budget: WorkBudget,
+        now: Now,
+    ) {
+        while let Some(command) = commands.next() {
+            if budget.is_used_up()
+                || self
+                    .node
+                    .postpones((connection, &command), now, &mut self.effects)
+            {
+                let rest = once(command).chain(commands).collect();
+                return self
+                    .clients
+                    .postponed
+                    .queue(connection)
+                    .push_back((rest, then));
+            }
+            self.on_command(connection, command, now);
+        }
+        if matches!(then, Then::Close) {
+            self.clients.forget(connection);
+        } else if budget.is_used_up() {
+            self.clients.postponed.queue(connection);
+        }
+    }
+
+    fn on_command(&mut self, connection: ConnectionId, command: Command, now: Now) {
+        let event = Event::Command {
+            connection,
+            command,
+        };
+        self.node.step(event, now, &mut self.effects);
+    }
+
+    /// Runs the commands in the inbox while the slice lasts, and then gives postponed connections their turns.
+    pub(super) fn drain_clients(&mut self) {
+        // Those that this turn postpones wait for the next.
+        let waiting = self.clients.postponed.len();
+        for _ in 0..TURN_EVENTS_MAX {
+            if !self.clients.has_input() {
+                break;
+            }
+            let now = now();
+            self.slice.measure(now.monotonic_ms);
+            if self.slice.is_used_up() || !self.node.accepts_commands(now) {
+                break;
+            }
+            match self.clients.try_next() {
+                Some(input) => self.on_input(input, now),
+                None => break,
+            }
+        }
+        let budget = WorkBudget::default();
+        for _ in 0..waiting {
+            self.continue_postponed(budget);
+            if budget.is_used_up() || self.slice.is_used_up() {
+                break;
+            }
+        }
+    }
+
+    fn continue_postponed(&mut self, budget: WorkBudget) {
+        let Some((connection, batches)) = self.clients.postponed.next_turn() else {
+            return;
+        };
+        for (commands, then) in batches {
+            let now = now();
+            self.slice.note_input(now.monotonic_ms);
+            if self.clients.postponed.contains(connection) || !self.node.accepts_commands(now) {
+                self.clients
+                    .postponed
+                    .queue(connection)
+                    .push_back((commands, then));
+            } else {
+                self.run_commands(connection, (commands.into_iter(), then), budget, now);
+            }
+        }
+    }
+
+    /// Whether the next turn has work to continue, even if nothing happens.
+    pub(super) fn has_unfinished(&self) -> bool {
+        let has_deferred = self.node.broker().is_some_and(Broker::has_deferred);
+        (has_deferred || self.clients.postponed.len() > 0) && self.node.accepts_commands(now())
     }
 
     pub(super) fn for_client(&mut self, effect: ClientEffect) {

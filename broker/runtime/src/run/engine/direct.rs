@@ -14,6 +14,7 @@ use replicamq_node::{Effect, Now};
 use replicamq_panics::uncontained;
 
 use super::{Engine, now};
+use crate::run::postponed::Then;
 
 thread_local! {
     static LOAN: RefCell<Option<Loan>> = const { RefCell::new(None) };
@@ -114,7 +115,7 @@ impl Engine {
         let awaited = |it: &Self| (it.node.answers_owed(), it.node.seal_due_ms());
         let (before, was_idle) = (awaited(self), self.ticker.is_idle());
         self.check_disk();
-        self.on_commands(connection, commands.drain(..), now);
+        self.on_commands(connection, (commands.drain(..), Then::Nothing), now);
         if !self
             .effects
             .iter()
@@ -130,6 +131,6 @@ impl Engine {
         }
         self.effects = effects;
         self.clients.flush();
-        was_idle || self.node.has_large_batch() || awaited(self) != before
+        was_idle || self.node.has_large_batch() || awaited(self) != before || self.has_unfinished()
     }
 }

@@ -22,7 +22,7 @@ pub(super) enum Wakeup {
     Client(Input),
     Admin(Asked),
     Fetched(Result<Fetched, JoinError>),
-    /// A tick or a batch is due. Every turn checks both.
+    /// A tick, a batch or unfinished work is due. Every turn checks them all.
     Timer(io::Result<()>),
 }
 
@@ -60,6 +60,9 @@ impl Engine {
             return Poll::Ready(Wakeup::Fetched(fetched));
         }
         return_if_ready!(self.site.poll_next(context).map(Wakeup::Site));
+        if self.has_unfinished() {
+            return Poll::Ready(Wakeup::Timer(Ok(())));
+        }
         if self.group_commit.is_holding() {
             return self.group_commit.poll_held(context).map(Wakeup::Timer);
         }

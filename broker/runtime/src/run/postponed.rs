@@ -1,0 +1,51 @@
+//! The commands of connections that have used up their turn, or that wait for work which the broker has deferred.
+//!
+//! They wait here instead of in the inbox, so that other connections overtake them.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use replicamq_core::{Command, ConnectionId};
+use tokio::sync::OwnedSemaphorePermit;
+
+/// What happens once the commands of an input have run.
+#[derive(Debug)]
+pub(super) enum Then {
+    Nothing,
+    /// The connection may submit more.
+    Release {
+        _permits: [OwnedSemaphorePermit; 2],
+    },
+    /// The connection's outbox is removed.
+    Close,
+}
+
+pub(super) type Batch = (Vec<Command>, Then);
+
+/// The connections take turns. One without commands stays until its turn, so that its next input waits too.
+#[derive(Debug, Default)]
+pub(super) struct Postponed {
+    queues: BTreeMap<ConnectionId, VecDeque<Batch>>,
+    turns: VecDeque<ConnectionId>,
+}
+
+impl Postponed {
+    pub(super) fn len(&self) -> usize {
+        self.turns.len()
+    }
+
+    pub(super) fn contains(&self, connection: ConnectionId) -> bool {
+        self.queues.contains_key(&connection)
+    }
+
+    /// The queue of a connection, which gets the last turn if it has none.
+    pub(super) fn queue(&mut self, connection: ConnectionId) -> &mut VecDeque<Batch> {
+        self.queues.entry(connection).or_insert_with(|| {
+            self.turns.push_back(connection);
+            VecDeque::new()
+        })
+    }
+
+    pub(super) fn next_turn(&mut self) -> Option<(ConnectionId, VecDeque<Batch>)> {
+        self.queues.remove_entry(&self.turns.pop_front()?)
+    }
+}
