@@ -25,6 +25,7 @@ const CLOSED_AT_ONCE_MAX: usize = 1_000;
 pub(in crate::broker) enum TaskOwner {
     Connection(Key<Connection>),
     Feed(Key<Feed>),
+    Expiry(Key<Feed>),
     Topic(Key<Topic>),
 }
 
@@ -37,6 +38,8 @@ pub(in crate::broker) enum Task {
     JoinReadable(Key<Subscription>),
     /// A topic passes committed messages to its subscribers.
     FanOut(Key<Topic>),
+    /// A feed evaluates selectors and hands out messages.
+    Dispatch(Key<Feed>),
     /// A feed removes expired messages from memory.
     Expire(Key<Feed>),
     Replay(Box<Replay>),
@@ -109,6 +112,12 @@ impl Broker {
                 Task::Bundle(head) => self.continue_bundle(head, effects),
                 Task::JoinReadable(head) => self.join_readable(head, effects),
                 Task::FanOut(topic) => self.fan_out_committed(topic, effects),
+                Task::Dispatch(key) => {
+                    if let Some(feed) = self.feeds.get_mut(key) {
+                        self.dispatcher.drains.append(&mut feed.drains);
+                        self.dispatch(key, effects);
+                    }
+                }
                 Task::Expire(feed) => self.expire_in_memory(feed, effects),
                 Task::Replay(replay) => self.continue_present(*replay, effects),
                 Task::Survey(survey) => self.continue_survey(*survey, effects),

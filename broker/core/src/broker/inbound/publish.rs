@@ -412,7 +412,7 @@ impl Broker {
             self.idle.last = Some(key);
             let feed = &mut self.feeds[key];
             let is_clean = feed.last_batch <= self.outbox.committed();
-            if is_clean && feed.backlog.loading().is_none() {
+            if is_clean && feed.backlog.loading().is_none() && !feed.views.is_scanning() {
                 feed.backlog.evict(&mut self.memory);
                 self.idle.feeds.remove(&key);
             }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::dead_letter::Cause;
 use crate::api::effect::{Delivery, Effect, LoadRequest};
 use crate::broker::commit::BATCH_BYTES_ENOUGH;
-use crate::broker::deferred::Deferred;
+use crate::broker::deferred::{Deferred, Task, TaskOwner};
 use crate::broker::outbound::gather::Gathering;
 use crate::broker::outbound::redeliver::{keep_producer_id, mark_retry};
 use crate::broker::{Broker, LoadFor};
@@ -20,6 +20,10 @@ use crate::state::queue::groups;
 use crate::state::reached;
 use crate::state::transaction::Target;
 use crate::util::slab::Key;
+use crate::util::work;
+
+/// The work of handing out one message.
+const DELIVERY_WORK: u64 = 200;
 
 /// What keeps a feed from delivering its next message.
 enum Next {
@@ -64,6 +68,11 @@ impl Broker {
             self.dispatch_lane(key, Lane::All, effects);
             return;
         }
+        let feed = &mut self.feeds[key];
+        feed.views.scan(&feed.backlog, &mut self.memory);
+        if feed.views.is_scanning() {
+            self.defer_dispatch(key);
+        }
         let mut turns = self.feeds[key].take_stirred();
         let mut idle = Vec::new();
         while let Some(turn) = turns.pop_first() {
@@ -81,6 +90,14 @@ impl Broker {
                     idle.swap_remove(at);
                     turns.insert(self.feeds[key].turn(Lane::All));
                 }
+                if work::is_step_used_up() {
+                    for (.., lane) in std::mem::take(&mut turns) {
+                        if let Lane::Selected(view) = lane {
+                            self.feeds[key].views.stir(view);
+                        }
+                    }
+                    self.defer_dispatch(key);
+                }
             } else {
                 idle.push(lane);
             }
@@ -96,8 +113,17 @@ impl Broker {
     fn dispatch_lane(&mut self, key: Key<Feed>, lane: Lane, effects: &mut Vec<Effect>) {
         while let Some(consumer) = self.next_consumer(key, lane)
             && self.hand_out(key, lane, consumer, effects)
-        {}
+        {
+            if work::is_step_used_up() && self.feeds[key].ready(lane).is_some() {
+                self.defer_dispatch(key);
+                break;
+            }
+        }
         self.request_page(key, lane, effects);
+    }
+
+    fn defer_dispatch(&mut self, key: Key<Feed>) {
+        (self.dispatcher.deferred).push_once(TaskOwner::Feed(key), Task::Dispatch(key));
     }
 
     /// Hands out the next message of a lane. False if none is ready, or nobody can take it.
@@ -238,6 +264,7 @@ impl Broker {
         entry: Entry,
         effects: &mut Vec<Effect>,
     ) {
+        work::charge(DELIVERY_WORK);
         self.tell_dispatched(to, Source::Feed(key), &entry.message);
         self.clients
             .drain

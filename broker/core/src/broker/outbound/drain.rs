@@ -137,6 +137,10 @@ impl Broker {
             || feed.exclusive().is_some_and(|only| only != consumer)
             || feed.waits_for_marks(self.limits.durable_marks_max);
         let lane = self.clients.subscriptions[consumer].lane;
-        !is_barred && (feed.gathers_until_ms.is_some() || feed.is_awaited(lane, self.now_ms))
+        let is_deferred = self.dispatcher.deferred.has(TaskOwner::Feed(key));
+        !is_barred
+            && (is_deferred
+                || feed.gathers_until_ms.is_some()
+                || feed.is_awaited(lane, self.now_ms))
     }
 }

@@ -114,7 +114,7 @@ impl Broker {
                 return;
             }
         }
-        (self.dispatcher.deferred).push_once(TaskOwner::Feed(key), Task::Expire(key));
+        (self.dispatcher.deferred).push_once(TaskOwner::Expiry(key), Task::Expire(key));
     }
 
     /// What comes now was not delivered by an earlier master. So many records at a time: all together may be too much

@@ -272,8 +272,8 @@ impl Broker {
             },
             changed: feed.last_batch,
         };
-        let volatile = || backlog.volatile_between(0, u64::MAX);
-        Lane::Selected(views.join(selector, stored, volatile, &mut self.memory))
+        let volatile = (feed.volatile_bytes > 0).then_some(0..feed.next);
+        Lane::Selected(views.join(selector, stored, volatile))
     }
 
     /// Where the messages of a new subscription will come from.

@@ -129,7 +129,7 @@ fn long_selectors_lists_and_names_are_refused() {
     harness.subscribe_with(B, 1, "q", |it| it.selector = Some(selector));
     harness.run();
     harness.assert_reached("length of a selector");
-    fill(&mut harness, &numbered(101).join(","), 1);
+    fill(&mut harness, &numbered(1_001).join(","), 1);
     harness.assert_reached("in one list");
     fill(&mut harness, &"q".repeat(1_025), 1);
     harness.assert_reached("destination's name");

@@ -236,3 +236,28 @@ fn many_messages_expire_in_steps() {
     harness.tick(3_000);
     assert_eq!(harness.status(DestinationKind::Queue, "q").depth, 0);
 }
+
+#[test]
+fn a_long_selector_meets_messages_in_memory_in_steps() {
+    let mut harness = Harness::connected(Limits::default());
+    for number in 0..300 {
+        let mut message = note("q", number);
+        message.persistent = number % 3 == 0;
+        harness.send_with(A, message, |_| {});
+    }
+    harness.run();
+    let subscribe = |harness: &mut Harness, number, last| {
+        harness.subscribe_with(C, number, "q", |it| it.selector = Some(long_selector(last)));
+        harness.run();
+    };
+    subscribe(&mut harness, 1, "note IN ('n3', 'n4', 'n299')");
+    assert_eq!(harness.bodies(), ["3", "4", "299"]);
+
+    harness.subscribe_with(B, 1, "q", |it| it.credit = 300);
+    harness.run();
+    assert_eq!(harness.delivered().len(), 297);
+    subscribe(&mut harness, 2, "note IN ('n5', 'n6', 'n297', 'n298')");
+    harness.unsubscribe(B, 1);
+    harness.run();
+    assert_eq!(harness.bodies(), ["5", "6", "297", "298"]);
+}

@@ -43,6 +43,8 @@ pub(crate) struct View {
     /// it is committed, a read might show it.
     read_after: u64,
     loading: Option<Loading>,
+    /// The messages in its queue's memory that it has yet to evaluate are within this range.
+    pub(crate) unscanned: Option<Range<u64>>,
     /// Nothing that is ready expires before.
     expires_first_ms: u64,
     /// How many messages its queue had handed out when one of its consumers last got one.
@@ -87,6 +89,7 @@ impl View {
             asked: 0,
             read_after: stored.changed,
             loading: None,
+            unscanned: None,
             expires_first_ms: u64::MAX,
             served: 0,
             is_in_order: false,
@@ -139,9 +142,16 @@ impl View {
         self.levels[place].keep(entry);
     }
 
-    /// Whether it will yet read this message, if that is stored.
-    pub(crate) fn will_read(&self, entry: &Entry) -> bool {
-        self.levels[self.place(&entry.message)].will_read(entry.sequence)
+    /// Keeps a message that is in its queue's memory if it selects it, unless it has it or will read it.
+    pub(crate) fn put(&mut self, entry: &Entry, memory: &mut Memory) -> bool {
+        let level = &self.levels[self.place(&entry.message)];
+        let is_known = entry.held == Held::Stored && level.will_read(entry.sequence)
+            || self.unscanned.is_some() && level.ready.contains_key(&entry.sequence);
+        let is_kept = !is_known && self.selects(entry);
+        if is_kept {
+            self.keep(entry.clone(), memory);
+        }
+        is_kept
     }
 
     /// Takes a message out: it is delivered, here or elsewhere.
@@ -160,7 +170,14 @@ impl View {
     }
 
     /// The next message to deliver, if it is in memory and below `visible`: committed.
-    pub(crate) fn next(&self, visible: u64) -> Option<&Entry> {
+    pub(crate) fn next(&self, mut visible: u64) -> Option<&Entry> {
+        if let Some(unscanned) = &self.unscanned {
+            if self.levels.len() > 1 {
+                // Any of those may have a higher priority.
+                return None;
+            }
+            visible = visible.min(unscanned.start);
+        }
         if self.is_in_order {
             let unread = self
                 .first_unread()
@@ -193,19 +210,23 @@ impl View {
     /// Whether it has yet to look at something below `visible`.
     pub(crate) fn is_behind(&self, visible: u64) -> bool {
         let mut unread = self.levels.iter().filter_map(Level::unread);
-        unread.any(|unread| unread < visible)
+        self.unscanned.is_some() || unread.any(|unread| unread < visible)
     }
 
     /// Everything that it selects before is with consumers, or gone.
     pub(crate) fn lowest(&self) -> u64 {
         let lowest = self.levels.iter().map(Level::lowest);
-        lowest.min().unwrap_or(u64::MAX)
+        lowest.fold(self.first_unscanned(), u64::min)
+    }
+
+    fn first_unscanned(&self) -> u64 {
+        self.unscanned.as_ref().map_or(u64::MAX, |it| it.start)
     }
 
     /// Whether all that it selects before this message, of the same priority, is with consumers, or gone.
     pub(crate) fn has_passed(&self, entry: &Entry) -> bool {
         let level = &self.levels[self.place(&entry.message)];
-        level.lowest() >= entry.sequence
+        level.lowest().min(self.first_unscanned()) >= entry.sequence
     }
 
     /// What the read under way began and will end with.
@@ -216,7 +237,7 @@ impl View {
 
     /// The read that should be made now, if any: for the first level that needs one.
     pub(crate) fn page(&mut self, visible: u64, limits: &Limits, memory: &Memory) -> Option<Page> {
-        if self.loading.is_some() {
+        if self.loading.is_some() || self.unscanned.is_some() {
             return None;
         }
         let has_next = self.next(visible).is_some();

@@ -14,7 +14,7 @@ use replicamq_proto::store::v1::Message;
 use crate::limits::Limits;
 use crate::selector::{LocalSelector, Selector, StringNumbers};
 use crate::state::entry::{Entry, Held, Memory};
-use crate::state::queue::backlog::{Page, page_max};
+use crate::state::queue::backlog::{Backlog, Page, page_max};
 use crate::state::queue::view::{Begins, Stored, View};
 use crate::state::selector_index::SelectorIndex;
 use crate::util::slab::{Key, Slab};
@@ -50,6 +50,8 @@ pub(crate) struct Views {
     /// The one that has just left `queued`.
     admitted: Option<Key<View>>,
     readers: usize,
+    /// Those with messages in memory that they have yet to evaluate. Some may be gone.
+    scanning: VecDeque<Key<View>>,
     /// Of all of them.
     consumers: usize,
     /// Nothing in the memory of any of them expires before.
@@ -71,6 +73,7 @@ impl Views {
             queued: VecDeque::new(),
             admitted: None,
             readers: 0,
+            scanning: VecDeque::new(),
             consumers: 0,
             expires_first_ms: u64::MAX,
         }
@@ -113,13 +116,12 @@ impl Views {
         candidates.map(|key| self.slab[key].selector.work()).sum()
     }
 
-    /// A consumer comes. Of what is not stored, `volatile` has a copy each.
+    /// A consumer comes. A new view will [scan](Self::scan) the range `volatile` for messages that are not stored.
     pub(crate) fn join(
         &mut self,
         selector: &Arc<Selector>,
         stored: Stored,
-        volatile: impl FnOnce() -> Vec<Entry>,
-        memory: &mut Memory,
+        volatile: Option<Range<u64>>,
     ) -> Key<View> {
         self.consumers += 1;
         if let Some(key) = self.by_text.get(selector.as_str()).copied() {
@@ -128,13 +130,10 @@ impl Views {
         }
         let mut view = View::new(Arc::clone(selector), stored);
         view.consumers = 1;
-        for entry in volatile() {
-            if view.selects(&entry) {
-                view.keep(entry, memory);
-            }
-        }
-        self.expires_first_ms = self.expires_first_ms.min(view.expires_first_ms());
         let key = self.slab.insert(view);
+        if let Some(volatile) = volatile {
+            self.scan_later(key, volatile);
+        }
         self.by_text
             .insert(LocalSelector(Arc::clone(selector)), key);
         self.index.insert(key, selector.asked_text());
@@ -276,13 +275,54 @@ impl Views {
             return;
         }
         for key in self.of(&entry.message) {
-            let view = &mut self.slab[key];
-            let will_read = entry.held == Held::Stored && view.will_read(entry);
-            if !will_read && view.selects(entry) {
-                view.keep(entry.clone(), memory);
-                self.expires_first_ms = self.expires_first_ms.min(view.expires_first_ms());
-                self.stir(key);
+            if work::is_step_used_up() && entry.held != Held::Copy {
+                self.scan_later(key, entry.sequence..entry.sequence + 1);
+            } else {
+                self.put_into(key, entry, memory);
             }
+        }
+    }
+
+    fn put_into(&mut self, key: Key<View>, entry: &Entry, memory: &mut Memory) {
+        let view = &mut self.slab[key];
+        if view.put(entry, memory) {
+            self.expires_first_ms = self.expires_first_ms.min(view.expires_first_ms());
+            self.stir(key);
+        }
+    }
+
+    fn scan_later(&mut self, key: Key<View>, range: Range<u64>) {
+        let unscanned = self.slab[key].unscanned.get_or_insert_with(|| {
+            self.scanning.push_back(key);
+            range.clone()
+        });
+        *unscanned = unscanned.start.min(range.start)..unscanned.end.max(range.end);
+    }
+
+    pub(crate) fn is_scanning(&self) -> bool {
+        !self.scanning.is_empty()
+    }
+
+    /// Lets views take turns at evaluating the messages in memory that they have skipped, until the step is used up.
+    pub(crate) fn scan(&mut self, backlog: &Backlog, memory: &mut Memory) {
+        while !work::is_step_used_up()
+            && let Some(key) = self.scanning.pop_front()
+        {
+            let Some(range) = self.slab.get(key).and_then(|it| it.unscanned.clone()) else {
+                continue;
+            };
+            let mut rest = None;
+            for entry in backlog.unread_by_views(&range) {
+                if work::is_step_used_up() {
+                    rest = Some(entry.sequence..range.end);
+                    self.scanning.push_back(key);
+                    break;
+                }
+                work::charge(work::SCAN);
+                self.put_into(key, entry, memory);
+            }
+            self.slab[key].unscanned = rest;
+            self.stir(key);
         }
     }
 

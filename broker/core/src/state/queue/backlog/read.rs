@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::page::Part;
-use super::{Backlog, Loaded, Loading, Page, page_max, page_room};
+use super::{Backlog, Loaded, Loading, Page, page_max, page_room, within};
 use crate::limits::Limits;
 use crate::state::entry::{Entry, Held, Memory};
 use crate::state::queue::redelivery::Failed;
@@ -13,6 +13,28 @@ impl Backlog {
     /// Whether this master or an earlier one may have delivered a message that is only in the store.
     pub(crate) fn may_have_delivered(&self, sequence: u64) -> bool {
         sequence < self.recovered_below || self.shadows.contains_key(&sequence)
+    }
+
+    /// The messages of a range that a view may not find in the store, in their order: those that are not stored, and
+    /// those that came back.
+    pub(crate) fn unread_by_views(&self, range: &Range<u64>) -> impl Iterator<Item = &Entry> {
+        let mut returned = self
+            .returned
+            .range(range.clone())
+            .map(|(_, it)| it)
+            .peekable();
+        let [window, behind] =
+            [&self.window, &self.behind].map(|it| within(it, range.start, range.end));
+        let mut volatile = window
+            .chain(behind)
+            .filter(|it| it.held == Held::Volatile)
+            .peekable();
+        std::iter::from_fn(move || {
+            let before = volatile.peek().map_or(u64::MAX, |it| it.sequence);
+            returned
+                .next_if(|it| it.sequence < before)
+                .or_else(|| volatile.next())
+        })
     }
 
     /// The read that should be made now, if any.
