@@ -421,7 +421,7 @@ impl Broker {
             if let Some((sequence, ..)) = page.last().filter(|_| more) {
                 end = sequence + 1;
             }
-            backlog.retain_pending(&mut page);
+            end = backlog.retain_pending(&mut page).unwrap_or(end);
             for (.., message) in page {
                 self.history.append(
                     &backlog.destination,

@@ -16,6 +16,7 @@ use crate::message::provenance::Provenance;
 use crate::selector::{Selector, StringNumbers, wants};
 use crate::state::batch::BatchEncoder;
 use crate::state::queue::backlog::Loaded;
+use crate::util::work::WorkBudget;
 
 impl DeletedBacklog {
     pub(crate) fn source(&self) -> Log {
@@ -26,11 +27,10 @@ impl DeletedBacklog {
         }
     }
 
-    /// Removes the topic's messages that the subscription had finished or did not select.
-    pub(crate) fn retain_pending(&self, page: &mut Vec<Loaded>) {
-        let Some(durable) = &self.durable else {
-            return;
-        };
+    /// Removes the topic's messages that the subscription had finished or did not select. If the selector is too
+    /// costly for the whole page, returns the sequence at which it has cut the page.
+    pub(crate) fn retain_pending(&self, page: &mut Vec<Loaded>) -> Option<u64> {
+        let durable = self.durable.as_ref()?;
         let dialect = if durable.activemq_selector {
             Compatibility::ActiveMq
         } else {
@@ -39,11 +39,12 @@ impl DeletedBacklog {
         let selector = Selector::parse_in(&durable.selector, StringNumbers::Keep, dialect)
             .ok()
             .flatten();
-        page.retain(|(sequence, _, message)| {
+        let unread = WorkBudget::default().retain(page, |(sequence, _, message)| {
             let is_finished = self.finished.partition_point(|it| it <= sequence) % 2 == 1;
             let is_own = durable.no_local && Provenance::of(message).sender == durable.client_id;
             !is_finished && !is_own && wants(selector.as_ref(), message)
         });
+        unread.map(|(sequence, ..)| sequence)
     }
 }
 

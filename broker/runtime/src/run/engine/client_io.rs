@@ -95,7 +95,7 @@ impl Engine {
         }
     }
 
-    fn on_command(&mut self, connection: ConnectionId, command: Command, now: Now) {
+    pub(super) fn on_command(&mut self, connection: ConnectionId, command: Command, now: Now) {
         let event = Event::Command {
             connection,
             command,

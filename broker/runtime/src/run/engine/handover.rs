@@ -1,8 +1,6 @@
 //! Closes the client ports at the end of a drain, and reports the work that remained. They also stay closed on a
 //! less secure node that was elected only because it had the latest log.
 
-use std::iter::once;
-
 use replicamq_core::{Broker, Command};
 use replicamq_node::Drained;
 use replicamq_quorum::NodeId;
@@ -61,7 +59,7 @@ impl Engine {
                 .flat_map(Broker::connection_ids)
                 .collect();
             for connection in closed {
-                self.on_commands(connection, once(Command::Disconnect), now());
+                self.on_command(connection, Command::Disconnect, now());
             }
             self.clients.open()?;
         }
