@@ -27,8 +27,12 @@ pub struct Limits {
     pub connection_subscriptions_max: usize,
     /// Producers of one connection that said that they are there.
     pub connection_producers_max: usize,
+    /// The same of all connections together.
+    pub producers_max: usize,
     /// Temporary queues and topics of one connection.
     pub connection_temporaries_max: usize,
+    /// The same of all connections together, unless one connection may have more.
+    pub temporaries_max: usize,
     /// Over all subscriptions to several destinations, of how many they are: one to a wildcard counts for each
     /// queue and topic that matches.
     pub joins_max: usize,
@@ -188,7 +192,9 @@ impl Default for Limits {
             subscriptions_max: 1_000_000,
             connection_subscriptions_max: 10_000,
             connection_producers_max: 10_000,
+            producers_max: 1_000_000,
             connection_temporaries_max: 50_000,
+            temporaries_max: 250_000,
             joins_max: 2_000_000,
             members_max: 400_000,
             connection_transactions_max: 10_000,

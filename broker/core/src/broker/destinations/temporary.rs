@@ -337,6 +337,14 @@ impl Broker {
                 cure: "delete unused ones, reuse one for many replies, or raise connection_temporaries_max",
             });
         }
+        let limit = limit.max(self.limits.temporaries_max);
+        if self.temporaries.by_address.len() >= limit {
+            return Err(Refusal::LimitReached {
+                what: "the number of temporary destinations",
+                limit: limit as u64,
+                cure: "close the connections that do not delete theirs",
+            });
+        }
         owned.insert(others.clone());
         self.update_quota_usage(connection);
         let awaited = self.temporaries.by_address.remove(&others);

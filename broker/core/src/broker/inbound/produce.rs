@@ -35,6 +35,7 @@ pub(in crate::broker) struct Producers {
     /// goes, has no aim.
     by_connection: BTreeMap<Key<Connection>, BTreeMap<String, Option<Aim>>>,
     by_aim: BTreeMap<Aim, BTreeSet<Producer>>,
+    count: usize,
 }
 
 impl Producers {
@@ -97,6 +98,13 @@ impl Broker {
                 cure: "close some, or use one anonymous producer for several destinations",
             });
         }
+        if self.producers.count >= self.limits.producers_max {
+            return Err(Refusal::LimitReached {
+                what: "the number of producers",
+                limit: self.limits.producers_max as u64,
+                cure: "find the clients that do not close theirs with `replicamq connection list`",
+            });
+        }
         let aim = match destination {
             Some(text) => self.aim(text)?,
             None => None,
@@ -108,6 +116,7 @@ impl Broker {
         }
         let own = self.producers.by_connection.entry(connection).or_default();
         own.insert(name, aim);
+        self.producers.count += 1;
         Ok(Safe::Now)
     }
 
@@ -176,6 +185,7 @@ impl Broker {
     pub(in crate::broker) fn finish(&mut self, connection: Key<Connection>, name: &str) -> Safe {
         let own = self.producers.by_connection.get_mut(&connection);
         let aim = own.and_then(|own| own.remove(name));
+        self.producers.count -= usize::from(aim.is_some());
         if let Some(aim) = aim.flatten() {
             self.aims_no_more((connection, name.to_owned()), &aim);
         }
@@ -186,6 +196,7 @@ impl Broker {
     pub(in crate::broker) fn finish_all(&mut self, connection: Key<Connection>) {
         let own = self.producers.by_connection.remove(&connection);
         for (name, aim) in own.unwrap_or_default() {
+            self.producers.count -= 1;
             if let Some(aim) = aim {
                 self.aims_no_more((connection, name), &aim);
             }

@@ -319,6 +319,33 @@ fn a_connection_has_so_many_and_no_more() {
 }
 
 #[test]
+fn temporaries_and_producers_of_all_connections_are_limited_until_one_closes() {
+    let mut harness = Harness::connected(Limits {
+        connection_temporaries_max: 2,
+        temporaries_max: 3,
+        producers_max: 3,
+        ..Limits::default()
+    });
+    let open = |harness: &mut Harness, connection, number: u64| {
+        harness.create(connection, &format!("temp-queue://ID:own:{number}"));
+        let produce = Command::Produce {
+            producer: number.to_string(),
+            destination: None,
+            receipt: None,
+        };
+        harness.step(connection, produce);
+    };
+    for (connection, number) in [(A, 1), (A, 2), (B, 3), (B, 4)] {
+        open(&mut harness, connection, number);
+    }
+    let is_at_limit = |one: &Refusal| matches!(one, Refusal::LimitReached { limit: 3, .. });
+    assert!(harness.refusals.len() == 2 && harness.refusals.iter().all(is_at_limit));
+    harness.step(A, Command::Disconnect);
+    open(&mut harness, B, 4);
+    assert_eq!(harness.refusals.len(), 2);
+}
+
+#[test]
 fn consumers_share_a_subscription_to_a_temporary_topic_until_it_ends() {
     let topic = "temp-topic://ID:own:1";
     for is_deleted in [false, true] {
