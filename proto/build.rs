@@ -41,6 +41,7 @@ fn main() -> Result<(), Box<dyn Error>> {
             .extern_path(".replicamq.management.v1", "crate::management::v1")
             .boxed("statistics")
             .message_attribute(".replicamq.admin.v1.SiteStatus", "#[derive(Eq)]")
+            .message_attribute(".replicamq.admin.v1.EffectiveLimit", "#[derive(Eq, Hash)]")
             .message_attribute(".replicamq.admin.v1.BrokerTotals", "#[derive(Eq, Hash)]")
             .message_attribute(
                 ".replicamq.admin.v1.ChangeHistoryResponse",

@@ -9,6 +9,8 @@ mod destination_status;
 mod history_change;
 #[cfg(feature = "grpc")]
 mod http2;
+#[cfg(feature = "grpc")]
+mod limit;
 pub mod reported;
 #[cfg(feature = "grpc")]
 mod site_status;

@@ -21,6 +21,7 @@
 //! | `s` | time u64, job u64 | scheduled message, until it is due | `schedule.rs` |
 //! | `j` | job u64 | when that is, and how large it is | `schedule.rs` |
 //! | `S` | nothing | how many there are | `schedule.rs` |
+//! | `k` | account u64 | the bytes of dead letters or scheduled messages that are charged to a destination | `account.rs` |
 //! | `x` | branch u64 | prepared branch of a distributed transaction | `branch.rs` |
 //! | `X` | branch u64, index u64 | a message that was sent or acknowledged in it | `branch.rs` |
 //! | `B` | body u64 | nothing: a body that is stored outside its messages exists | `body.rs` |
@@ -51,11 +52,12 @@
 //! | `V` | nothing | u32: the format of all this; a store without it has format 1 | `format.rs` |
 //!
 //! Records, marks, failures, slots, pages and branches are read completely when a mastership begins;
-//! so are `g`, `B`, `r`, `U`, `M`, `P`, `R`, `p`, `E`, `C`, `H`, `L`, `J` and the records of remote brokers. Messages (`m`, `t`, `s`, `u`) and other chunks never are.
+//! so are `g`, `k`, `B`, `r`, `U`, `M`, `P`, `R`, `p`, `E`, `C`, `H`, `L`, `J` and the records of remote brokers. Messages (`m`, `t`, `s`, `u`) and other chunks never are.
 
 use bytes::Bytes;
 use thiserror::Error;
 
+pub(crate) mod account;
 pub(crate) mod body;
 pub(crate) mod branch;
 pub(crate) mod collection;
@@ -195,6 +197,7 @@ pub(crate) fn boot_ranges() -> Vec<(Bytes, Bytes)> {
         collection::KIND,
         mark::KIND,
         schedule::TOTALS_KIND,
+        account::KIND,
         body::KIND,
         body::REFERENCE_KIND,
         staged::KIND,

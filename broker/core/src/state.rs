@@ -17,6 +17,7 @@ pub(crate) mod outbox;
 pub(crate) mod queue;
 pub(crate) mod reached;
 pub(crate) mod selector_index;
+pub(crate) mod space;
 pub(crate) mod spans;
 pub(crate) mod spill;
 pub(crate) mod statistics;

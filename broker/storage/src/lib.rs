@@ -87,6 +87,11 @@ pub trait Storage: Debug + Send {
         Space::default()
     }
 
+    /// The bytes that the volume takes before it is [`Space::Short`], if the backend knows that. It must be cheap too.
+    fn headroom(&self) -> Option<u64> {
+        None
+    }
+
     /// The operations for replication and repair, if the backend can be one of several copies.
     fn replica(&self) -> Option<&dyn Replica> {
         None

@@ -82,6 +82,10 @@ impl Storage for Replicated {
         }
     }
 
+    fn headroom(&self) -> Option<u64> {
+        self.store.headroom()
+    }
+
     fn space(&self) -> Space {
         match self.store.pressure() {
             Pressure::None => Space::Ample,

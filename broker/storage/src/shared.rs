@@ -146,6 +146,10 @@ impl Storage for Shared {
         self.store.measured_usage()
     }
 
+    fn headroom(&self) -> Option<u64> {
+        self.store.headroom()
+    }
+
     fn space(&self) -> Space {
         self.store.space()
     }

@@ -59,6 +59,8 @@ pub(crate) struct Space {
     has_reserve: Mutex<bool>,
     compaction: Mutex<CompactionEstimate>,
     pressure: AtomicU8,
+    /// The free space above the point where producers must wait, plus 1; 0 if it is unknown.
+    headroom: AtomicU64,
     /// The node needs more space than is free, for a snapshot.
     pub(crate) is_wanted: AtomicBool,
     /// A table is corrupt, so nothing may be compacted.
@@ -92,6 +94,10 @@ impl Space {
         let mut estimate = self.compaction.lock().expect("no panic while it is held");
         let watched = self.table.upgrade().zip(self.budget);
         watched.map_or(0, |(table, budget)| estimate.bytes(&table, budget))
+    }
+
+    pub(crate) fn headroom(&self) -> Option<u64> {
+        self.headroom.load(Ordering::Acquire).checked_sub(1)
     }
 
     /// Updates the pressure before a write of `needed` bytes, and returns the free space.
@@ -129,6 +135,9 @@ impl Space {
         };
         // A store that cannot compact cannot free the space of consumed messages either.
         let unreserved = free.saturating_sub(needed + self.compaction_bytes());
+        let headroom = unreserved.saturating_sub(budget.block_below_bytes());
+        self.headroom
+            .store(headroom.saturating_add(1), Ordering::Release);
         let pressure = next_pressure(budget, self.pressure(), unreserved);
         self.pressure
             .store(pressure.max(floor) as u8, Ordering::Release);

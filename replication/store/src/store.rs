@@ -344,6 +344,11 @@ impl Store {
         self.progress.space.pressure()
     }
 
+    /// How many more bytes could be written at the last measurement before producers must wait.
+    pub fn headroom(&self) -> Option<u64> {
+        self.progress.space.headroom()
+    }
+
     /// While set, the store gives back what space it can, however much is free.
     pub fn want_space(&self, is_wanted: bool) {
         let space = &self.progress.space;

@@ -301,6 +301,7 @@ pub struct Totals {
     pub store_bytes: u64,
     pub store_bytes_max: u64,
     pub temp_bytes_max: u64,
+    pub filled_limits: Vec<crate::policy::explain::Limit>,
 }
 
 /// The fields of `ReachedLimit` in `admin.proto`.

@@ -207,10 +207,10 @@ impl Broker {
         }
     }
 
-    /// The bytes of all messages in queues and topics, with each shared body counted once.
+    /// The bytes of all messages in queues, topics and the schedule, with each shared body counted once.
     pub(super) fn stored_bytes(&self) -> u64 {
         let shared = self.outbox.encoder.bodies.shared_bytes;
-        self.flow.stored_bytes.saturating_sub(shared)
+        self.flow.stored_bytes.saturating_sub(shared) + self.agenda.stored_bytes()
     }
 
     /// Uploads and staged transactions are written before flow control sees their messages. They may exceed the

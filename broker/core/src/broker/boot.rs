@@ -3,6 +3,8 @@
 //! Each page is worked on as it comes: a node that stood still for all of them would not be
 //! heard, and be taken for dead.
 
+mod records;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -20,8 +22,6 @@ use crate::broker::destinations::temporary::Temporaries;
 use crate::broker::identity::Ids;
 use crate::broker::inbound::produce::Producers;
 use crate::broker::inbound::publish::IdleFeeds;
-use crate::broker::mqtt::StoredMqtt;
-use crate::broker::network::StoredNetwork;
 use crate::broker::outbound::dispatch::Dispatcher;
 use crate::broker::outbound::expiry::Expiry;
 use crate::broker::outbound::redeliver::Redeliveries;
@@ -29,48 +29,43 @@ use crate::broker::outbound::slow::SlowConsumers;
 use crate::broker::outbound::spill::Spills;
 use crate::broker::outbound::sweep::Sweeps;
 use crate::broker::quota::QuotaUsage;
-use crate::broker::site::StoredSite;
 use crate::broker::subscriptions::durable::DurableSubscriptions;
 use crate::broker::subscriptions::several::Listeners;
 use crate::broker::subscriptions::share::SharedSubscriptions;
-use crate::broker::transactions::branch::Stored;
 use crate::broker::transactions::staging::Staging;
 use crate::broker::upgrade::Formats;
-use crate::broker::{Broker, Loads, Numbers};
+use crate::broker::{Broker, Loads};
 use crate::compatibility::Compatibility;
-use crate::keyspace::history;
 use crate::keyspace::message::Log;
-use crate::keyspace::parked;
 use crate::keyspace::{
-    Damage, body, branch, collection, definitions, duplicate, durable, failure, format, identity,
-    import, mark, mqtt, network, queue, schedule, site, staged, stamp, topic,
+    Damage, account, collection, definitions, duplicate, durable, format, queue, topic,
 };
 use crate::limits::Limits;
 use crate::policy::Policy;
 use crate::selector::{Selector, StringNumbers};
 use crate::state::agenda::Agenda;
-use crate::state::body::Bodies;
 use crate::state::connection::Clients;
 use crate::state::connection::flow::Flow;
-use crate::state::definitions::Definitions;
 use crate::state::discard::Discards;
 use crate::state::duplicate::Duplicates;
 use crate::state::entry::Memory;
-use crate::state::history::History;
-use crate::state::import::Imports;
 use crate::state::mqtt::Mqtt;
 use crate::state::network::Network;
 use crate::state::outbox::Outbox;
 use crate::state::queue::feed::{Cursors, Durable, Feed, Owner, Queue};
 use crate::state::queue::marks::Marks;
 use crate::state::reached::ReachedLimits;
+use crate::state::space::ledger::Holder;
 use crate::state::spans::Spans;
 use crate::state::statistics::Traffic;
 use crate::state::topic::Topic;
 use crate::state::topic::collection::{Collection, DurableKey};
+use crate::state::transaction::Target;
 use crate::state::transaction::branch::Branches;
 use crate::util::names::Names;
 use crate::util::slab::{Key, Slab};
+pub(super) use records::{Failures, Parked};
+use records::{Records, free_numbers};
 
 /// A broker in the making.
 #[derive(Debug)]
@@ -171,110 +166,6 @@ pub enum BootError {
     },
 }
 
-/// The stored records by kind and number.
-#[derive(Debug, Default)]
-struct Records {
-    id: Option<String>,
-    queues: BTreeMap<u32, queue::Record>,
-    topics: BTreeMap<u32, topic::Record>,
-    durables: BTreeMap<u32, durable::Record>,
-    collections: BTreeMap<u32, collection::Record>,
-    marks: BTreeMap<u32, Marks>,
-    failures: Failures,
-    parked: Parked,
-    slots: Vec<duplicate::Slot>,
-    scheduled: schedule::Totals,
-    branches: Stored,
-    bodies: Bodies,
-    staged: BTreeMap<u64, staged::Record>,
-    network: StoredNetwork,
-    mqtt: StoredMqtt,
-    imports: Imports,
-    definitions: Definitions,
-    site: StoredSite,
-    history: History,
-}
-
-/// By their feeds and sequences.
-pub(super) type Failures = BTreeMap<failure::Of, BTreeMap<u64, failure::Record>>;
-
-/// The bitmaps of parked redeliveries.
-pub(super) type Parked = BTreeMap<failure::Of, Vec<(u64, u64)>>;
-
-impl Records {
-    fn add(&mut self, key: &[u8], value: Bytes) -> Result<(), Damage> {
-        match key.first().copied() {
-            Some(identity::KIND) => self.id = Some(identity::parse(key, &value)?),
-            Some(queue::KIND) => {
-                let (number, record) = queue::parse(key, value)?;
-                self.queues.insert(number, record);
-            }
-            // Earlier builds could write that of a temporary topic.
-            Some(topic::KIND) if key[1..] == [u8::MAX; 4] => {}
-            Some(topic::KIND) => {
-                let (number, record) = topic::parse(key, value)?;
-                self.topics.insert(number, record);
-            }
-            Some(durable::KIND) => {
-                let (number, record) = durable::parse(key, value)?;
-                self.durables.insert(number, record);
-            }
-            Some(collection::KIND) => {
-                let (number, record) = collection::parse(key, value)?;
-                self.collections.insert(number, record);
-            }
-            Some(mark::KIND) => {
-                let (number, sequence) = mark::parse(key)?;
-                let range = sequence..mark::parse_end(sequence, &value)?;
-                self.marks.entry(number).or_default().insert(range);
-            }
-            Some(branch::KIND | branch::PART_KIND) => self.branches.add(key, value)?,
-            Some(body::KIND | body::REFERENCE_KIND) => self.bodies.restore(key, &value)?,
-            Some(staged::KIND) => self.staged.extend([staged::parse(key, value)?]),
-            Some(schedule::TOTALS_KIND) => self.scheduled = schedule::Totals::parse(key, value)?,
-            Some(failure::QUEUE_KIND | failure::DURABLE_KIND) => {
-                let (of, sequence, record) = failure::parse(key, value)?;
-                let failures = self.failures.entry(of).or_default();
-                failures.insert(sequence, record);
-            }
-            Some(parked::BITMAP_KIND) => {
-                let (of, start, bits) = parked::parse_bitmap(key, &value)?;
-                self.parked.entry(of).or_default().push((start, bits));
-            }
-            Some(duplicate::SLOT_KIND) => self.slots.push(duplicate::Slot::parse(key, &value)?),
-            Some(
-                network::PEER_KIND
-                | network::DURABLE_KIND
-                | network::TRANSFER_KIND
-                | network::ACCEPTED_KIND,
-            ) => self.network.add(key, value)?,
-            Some(mqtt::SESSION_KIND | mqtt::PART_KIND | mqtt::RETAINED_KIND) => {
-                self.mqtt.add(key, &value)?;
-            }
-            Some(definitions::REVISION_KIND | definitions::CURRENT_KIND) => {
-                self.definitions.restore(key, value)?;
-            }
-            Some(stamp::KIND | site::PROMOTED_KIND) => self.site.add(key, &value)?,
-            Some(history::COUNTERS_KIND | history::SEGMENT_KIND | history::BACKLOG_KIND) => {
-                self.history.restore(key, value)?;
-            }
-            Some(import::KIND) => self.imports.restore(import::parse(key, value)?),
-            _ => return Err(Damage::Key),
-        }
-        Ok(())
-    }
-
-    /// A durable subscription may have passed non-persistent messages, whose
-    /// sequences no topic record tells of.
-    fn lift_topics(&mut self) {
-        for durable in self.durables.values() {
-            if let Some(topic) = self.topics.get_mut(&durable.topic) {
-                topic.next_sequence = topic.next_sequence.max(durable.acknowledged);
-            }
-        }
-    }
-}
-
 impl Broker {
     fn new(epoch: u64, boot: Boot) -> Result<Self, BootError> {
         let (mut limits, mut records, mut duplicates) =
@@ -343,7 +234,9 @@ impl Broker {
 
     fn restore(&mut self, mut records: Records) -> Result<(), BootError> {
         self.outbox.encoder.bodies = records.bodies;
+        self.flow.ledger.budgets.configure(&self.limits.policies);
         self.restore_queues(records.queues)?;
+        self.restore_accounts(records.accounts);
         let topics = self.restore_topics(records.topics)?;
         self.restore_history();
         let collections = self.restore_collections(records.collections)?;
@@ -446,7 +339,7 @@ impl Broker {
     }
 
     pub(super) fn add_queue(&mut self, number: u32, record: queue::Record) -> Key<Feed> {
-        self.flow.stored_bytes += record.bytes;
+        let bytes = record.bytes;
         self.quotas.add_destination(&record.quota_accounts);
         let name: Arc<str> = record.name.as_str().into();
         let mut policy = self.policy(DestinationKind::Queue, &record.name);
@@ -465,6 +358,7 @@ impl Broker {
         });
         let feed = Feed::new(Log::Queue(number), (number, owner), policy, cursors);
         let key = self.feeds.insert(feed);
+        self.count_destination(Target::Queue(key), (DestinationKind::Queue, &name), bytes);
         self.index_consumer_queue(key, &name);
         self.queues_by_name.insert(name, key);
         key
@@ -475,14 +369,43 @@ impl Broker {
     }
 
     pub(super) fn add_topic(&mut self, number: u32, record: topic::Record) -> Key<Topic> {
-        self.flow.stored_bytes += record.bytes;
+        let bytes = record.bytes;
         self.quotas.add_destination(&record.quota_accounts);
-        let name = record.name.as_str().into();
+        let name: Arc<str> = record.name.as_str().into();
         self.advisories.topic_made(&record.name);
         let policy = self.policy(DestinationKind::Topic, &record.name);
         let key = self.topics.insert(Topic::new(number, record, policy));
+        self.count_destination(Target::Topic(key), (DestinationKind::Topic, &name), bytes);
         self.topics_by_name.insert(name, key);
         key
+    }
+
+    fn count_destination(
+        &mut self,
+        target: Target,
+        (kind, name): (DestinationKind, &str),
+        bytes: u64,
+    ) {
+        self.flow.stored_bytes += bytes;
+        let budgets = &mut self.flow.ledger.budgets;
+        budgets.join(target, Address { kind, name }, bytes);
+    }
+
+    fn restore_accounts(&mut self, records: BTreeMap<u64, account::Record>) {
+        let queues = self
+            .feeds
+            .iter()
+            .filter(|(_, feed)| feed.charged_bytes() > 0);
+        let mut holders: BTreeMap<_, _> = queues
+            .map(|(key, it)| {
+                (
+                    Some(it.number),
+                    (Holder::Queue(key, it.number), it.charged_bytes()),
+                )
+            })
+            .collect();
+        holders.insert(None, (Holder::Schedule, self.agenda.totals.charged_bytes));
+        self.flow.ledger.restore(self.epoch, records, &holders);
     }
 
     pub(super) fn add_durable(
@@ -590,20 +513,6 @@ fn damaged(key: &[u8], reason: &impl ToString) -> BootError {
         key: Bytes::copy_from_slice(key),
         reason: reason.to_string(),
     }
-}
-
-fn free_numbers(records: &Records) -> Numbers {
-    Numbers {
-        free_topics: Vec::new(),
-        queue: after_last(&records.queues),
-        topic: after_last(&records.topics),
-        durable: after_last(&records.durables),
-        collection: after_last(&records.collections),
-    }
-}
-
-fn after_last<T>(records: &BTreeMap<u32, T>) -> u32 {
-    records.last_key_value().map_or(0, |(last, _)| last + 1)
 }
 
 #[cfg(test)]

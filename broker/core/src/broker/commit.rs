@@ -38,6 +38,7 @@ impl Broker {
         }
         self.outbox.dirty_topics = topics;
         self.put_totals();
+        self.flow.ledger.flush(&mut self.outbox.encoder);
         self.put_accepted();
         self.close_stamp();
         self.history

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::api::address::Address;
+use crate::api::address::{Address, DestinationKind};
 use crate::api::effect::Effect;
 use crate::broker::Broker;
 use crate::policy::permission::Permissions;
@@ -35,6 +35,7 @@ impl Broker {
         self.limits.policies = policies;
         self.limits.permissions = permissions;
         self.apply_policies();
+        self.apply_budgets();
         self.reindex_consumer_queues();
         let connections: Vec<_> = self.clients.by_id.values().copied().collect();
         self.recheck(&connections, effects);
@@ -67,6 +68,20 @@ impl Broker {
             let after_ms = self.forget_collection_after(&topics.unwrap_or_default());
             self.durables.collections[key].forget_after_ms = after_ms;
         }
+    }
+
+    fn apply_budgets(&mut self) {
+        let budgets = &mut self.flow.ledger.budgets;
+        budgets.configure(&self.limits.policies);
+        for (name, key) in self.queues_by_name.after(None) {
+            let (kind, bytes) = (DestinationKind::Queue, self.feeds[*key].stored_bytes());
+            budgets.join(Target::Queue(*key), Address { kind, name }, bytes);
+        }
+        for (name, key) in self.topics_by_name.after(None) {
+            let (kind, bytes) = (DestinationKind::Topic, self.topics[*key].stored_bytes());
+            budgets.join(Target::Topic(*key), Address { kind, name }, bytes);
+        }
+        self.flow.ledger.charge_budgets();
     }
 
     fn apply_to_topic(&mut self, key: Key<Topic>) {

@@ -63,6 +63,7 @@ mod several;
 mod shared;
 mod site;
 mod slow;
+mod space;
 mod spill;
 mod staging;
 mod statistics;

@@ -190,6 +190,7 @@ fn pair(input: &mut Input<'_>) -> (Bytes, Bytes) {
         _ => match input.pick(b"qTdawWSxX") {
             schedule::TOTALS_KIND => {
                 let totals = schedule::Totals {
+                    charged_bytes: 0,
                     repeated_ms: 0,
                     next_job: input.number(),
                     messages: input.number(),

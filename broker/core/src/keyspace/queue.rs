@@ -47,6 +47,9 @@ pub(crate) struct Record {
     /// The accounts whose quotas it counts toward. Releases before 0.3.0 drop this field.
     #[prost(string, repeated, tag = "11")]
     pub(crate) quota_accounts: Vec<String>,
+    /// The part of `bytes` that is charged to other destinations. Releases up to 0.5.0 drop this field.
+    #[prost(uint64, tag = "12")]
+    pub(crate) charged_bytes: u64,
 }
 
 /// Where the persistent messages of one priority are, so that nobody has to look for them.
@@ -148,7 +151,12 @@ pub(crate) fn key(queue: u32) -> NumberKey {
 
 pub(crate) fn parse(key: &[u8], value: Bytes) -> Result<(u32, Record), Damage> {
     let mut record = Record::decode(value).map_err(|_| Damage::Value)?;
-    let counts = [record.next_sequence, record.depth, record.bytes];
+    let counts = [
+        record.next_sequence,
+        record.depth,
+        record.bytes,
+        record.charged_bytes,
+    ];
     let levels = record.levels.iter().map(|level| level.depth);
     let high = counts
         .into_iter()
@@ -183,6 +191,7 @@ mod tests {
                 depth,
                 dispatched: head,
                 bytes: bytes.into(),
+                charged_bytes: bytes.into(),
                 sized_from: Some(head),
                 is_paused,
                 levels: vec![Level { depth, from: head, to: next_sequence }; LEVELS],

@@ -113,6 +113,9 @@ pub(crate) struct Totals {
     /// The latest time at which a repeating job was stored. Releases before 0.4.0 ignore it.
     #[prost(uint64, tag = "4")]
     pub(crate) repeated_ms: u64,
+    /// The bytes that are charged to the targets. Releases up to 0.5.0 drop this field.
+    #[prost(uint64, tag = "5")]
+    pub(crate) charged_bytes: u64,
 }
 
 impl Totals {
@@ -121,7 +124,12 @@ impl Totals {
             return Err(Damage::Key);
         }
         let totals = Self::decode(value).map_err(|_| Damage::Value)?;
-        let high = totals.next_job.max(totals.messages).max(totals.bytes) > NUMBER_MAX;
+        let high = totals
+            .next_job
+            .max(totals.messages)
+            .max(totals.bytes)
+            .max(totals.charged_bytes)
+            > NUMBER_MAX;
         (!high).then_some(totals).ok_or(Damage::Value)
     }
 }
@@ -153,6 +161,7 @@ mod tests {
                 next_job: next_job.into(),
                 messages: messages.into(),
                 bytes: bytes.into(),
+                charged_bytes: bytes.into(),
             };
             let value = Bytes::from(totals.encode_to_vec());
             prop_assert_eq!(Totals::parse(&[TOTALS_KIND], value), Ok(totals));

@@ -12,7 +12,7 @@ pub struct Effective {
 }
 
 /// A limit at which producers are blocked or refused.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Limit {
     pub key: &'static str,
     pub unit: &'static str,
@@ -20,6 +20,21 @@ pub struct Limit {
     pub max: u64,
     /// Whether all destinations count against it.
     pub is_shared: bool,
+    /// The patterns of a `total_bytes_max`.
+    pub scope: String,
+    /// For a limit on several destinations, those that use most of it.
+    pub largest: Vec<Occupant>,
+}
+
+/// The key of the limit on a destination's dead letters and scheduled messages, which no setting changes.
+pub const ALLOWANCE: &str = "allowance";
+
+/// The fields of `Occupant` in `admin.proto`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Occupant {
+    pub destination: String,
+    pub is_charged: bool,
+    pub bytes: u64,
 }
 
 /// A client's use of a destination.

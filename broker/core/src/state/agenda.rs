@@ -17,6 +17,7 @@ use crate::api::ids::Receipt;
 use crate::keyspace::schedule::{Place, Totals};
 use crate::policy::permission::Rights;
 use crate::state::connection::Connection;
+use crate::state::entry::cost;
 use crate::state::transaction::Copied;
 use crate::util::slab::Key;
 
@@ -75,7 +76,7 @@ pub(crate) enum ErrandKind {
     Browse(String),
     /// One job goes, by its number.
     Remove(u64),
-    /// The job of a `Remove` is at `from`, and is read to check the client's right to its destination.
+    /// The job of a `Remove` is at `from`, and is read for its account and the client's right to its destination.
     RemoveChecked,
     RemoveAll,
 }
@@ -133,6 +134,12 @@ impl Agenda {
             errands: VecDeque::new(),
             leaving: VecDeque::new(),
         }
+    }
+
+    /// The size of all scheduled messages, as counted against the store's limit.
+    pub(crate) fn stored_bytes(&self) -> u64 {
+        let overhead = self.totals.messages.saturating_mul(cost(0) as u64);
+        self.totals.bytes.saturating_add(overhead)
     }
 
     /// Also true while the next due time is unknown.

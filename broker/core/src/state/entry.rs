@@ -75,7 +75,7 @@ impl Entry {
 
     /// The bytes that a stored entry adds to the size of its queue or topic.
     pub(crate) fn stored_bytes(&self) -> usize {
-        self.bytes + external_bytes(&self.message)
+        self.bytes + external_bytes(&self.message) - discount(&self.message)
     }
 
     /// Nobody knows whether its last delivery was seen: it is marked, but not counted.
@@ -103,7 +103,17 @@ pub(crate) fn cost(encoded_bytes: usize) -> usize {
 
 /// The bytes that a message adds to the size of its queue or topic.
 pub(crate) fn stored_cost(message: &Message, encoded_bytes: usize) -> usize {
-    cost(encoded_bytes) + external_bytes(message)
+    cost(encoded_bytes) + external_bytes(message) - discount(message)
+}
+
+/// The overhead of a charged message includes the headers of a dead letter. Otherwise a queue that is within its limit
+/// could fill the store by expiring.
+fn discount(message: &Message) -> usize {
+    if message.account == 0 {
+        0
+    } else {
+        OVERHEAD_BYTES / 8 * 5
+    }
 }
 
 /// An external body takes no memory here, but it does in the client that prefetches it, and it occupies the

@@ -66,7 +66,7 @@ pub(crate) struct History {
     /// The order in which segments give up their space: whether each has removals, and its number.
     eviction_order: BTreeSet<(bool, u64)>,
     entries: u64,
-    bytes: u64,
+    pub(crate) bytes: u64,
     counters: Counters,
     dirty: BTreeSet<u64>,
     pending: Pending,

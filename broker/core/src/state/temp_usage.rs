@@ -27,6 +27,11 @@ impl TempUsage {
         self.targets_bytes + self.spilled_bytes
     }
 
+    /// The stored non-persistent messages of one destination.
+    pub(crate) fn of(&self, target: Target) -> u64 {
+        self.by_target.get(&target).map_or(0, |usage| usage.bytes)
+    }
+
     /// Counts a newly stored message, unless it is persistent.
     pub(crate) fn add(&mut self, target: Target, sequence: u64, message: &Message, bytes: u64) {
         if !message.persistent {

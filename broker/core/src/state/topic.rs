@@ -160,6 +160,11 @@ impl Topic {
                 || most.is_exceeded(buffered.messages + 1, buffered.bytes + bytes))
     }
 
+    /// Its bytes that count against the store's limit.
+    pub(crate) fn stored_bytes(&self) -> u64 {
+        self.record.bytes + self.spilled_bytes
+    }
+
     /// Its durable and shared subscriptions.
     pub(crate) fn feeds(&self) -> impl Iterator<Item = Key<Feed>> {
         self.durables.iter().chain(self.shared.iter().copied())

@@ -74,6 +74,13 @@ impl Prepared {
         std::iter::once((self.target, self.encoded_bytes)).chain(copies)
     }
 
+    /// Where it goes, and whether each message is persistent. An MQTT session's copy of a persistent message need not be.
+    pub(crate) fn modes(&self) -> impl Iterator<Item = (Target, bool)> {
+        let copies = self.copies.iter();
+        let copies = copies.map(|copy| (copy.target, copy.message.persistent));
+        std::iter::once((self.target, self.message.persistent)).chain(copies)
+    }
+
     /// The memory that it takes, with its copies.
     pub(crate) fn cost(&self) -> usize {
         self.targets().map(|(_, bytes)| cost(bytes)).sum()

@@ -12,6 +12,11 @@ impl Node {
         self.with_broker(|broker, _| broker.set_disk_shortage(shortage));
     }
 
+    /// See [`replicamq_core::Broker::set_disk_headroom`]. It is repeated with each tick, so a new broker need not inherit it.
+    pub fn set_disk_headroom(&mut self, bytes: u64) {
+        self.with_broker(|broker, _| broker.set_disk_headroom(bytes));
+    }
+
     /// Makes history give up its space while a shortage is near.
     pub fn set_disk_low(&mut self, is_low: bool) {
         self.is_disk_low = is_low;

@@ -105,6 +105,7 @@ impl Message {
             priority: self.priority.clamp(0, PRIORITY_MAX).unsigned_abs().into(),
             persistent: self.persistent,
             implicitly_persistent: false,
+            account: 0,
             format: Format::Openwire.into(),
             headers: headers(&mut self),
             body: self.content.unwrap_or_default(),

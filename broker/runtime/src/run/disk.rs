@@ -107,8 +107,11 @@ impl Engine {
         }
     }
 
-    /// Advertises this node's disk usage, and hands over if other nodes can serve the producers.
+    /// Reports this node's disk usage to its broker and its cluster, and hands over if other nodes can serve the producers.
     pub(super) fn tend_disk(&mut self) {
+        if let Some(bytes) = self.storage.headroom() {
+            self.node.set_disk_headroom(bytes);
+        }
         let (Network::Cluster(cluster), Some(replica)) = (&self.network, self.storage.replica())
         else {
             return;

@@ -97,23 +97,42 @@ fn lines(answer: &Explanation) -> Vec<String> {
 /// The limits, and the other settings that do not have their default, followed by an empty line.
 pub(super) fn policy_lines(limits: &[EffectiveLimit], policy: &[EffectiveSetting]) -> Vec<String> {
     let limit = |one: &EffectiveLimit| {
-        let max = if one.unit == "bytes" {
-            bytes(one.max)
-        } else {
-            one.max.to_string()
-        };
-        vec![one.key.clone(), max, one.origin.clone()]
+        let [max, used] = [one.max, one.used].map(|count| {
+            if one.unit == "bytes" {
+                bytes(count)
+            } else {
+                count.to_string()
+            }
+        });
+        vec![one.key.clone(), max, used, one.origin.clone()]
     };
     let set = policy
         .iter()
         .filter(|one| one.source != "default" && limits.iter().all(|limit| limit.key != one.key));
-    let set = set.map(|one| vec![one.key.clone(), one.value.clone(), one.origin.clone()]);
+    let set = set.map(|one| {
+        vec![
+            one.key.clone(),
+            one.value.clone(),
+            String::new(),
+            one.origin.clone(),
+        ]
+    });
     let rows: Vec<_> = limits.iter().map(limit).chain(set).collect();
     if rows.is_empty() {
         return Vec::new();
     }
+    let shared = limits.iter().filter(|one| !one.largest.is_empty());
+    let largest = shared.map(|one| {
+        format!(
+            "{} of {}. {}",
+            one.key,
+            one.scope,
+            one.describe_largest(bytes)
+        )
+    });
     [
-        table(&["SETTING", "VALUE", "FROM"], &rows),
+        table(&["SETTING", "VALUE", "USED", "FROM"], &rows),
+        largest.collect(),
         vec![String::new()],
     ]
     .concat()

@@ -191,6 +191,7 @@ impl Broker {
             store_bytes: self.stored_bytes(),
             store_bytes_max: limits.store_bytes_max,
             temp_bytes_max: limits.temp_bytes_max,
+            filled_limits: self.filled_limits(),
             reached_limits: self.reached.list(),
             rejecting_duplicates: self.redeliveries.rejected.len() as u64,
             ..Totals::default()

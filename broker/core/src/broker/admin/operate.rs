@@ -502,15 +502,13 @@ impl Broker {
         feed.views.purge(&mut self.memory);
         let purged = feed.backlog.purge(&mut self.memory);
         feed.volatile_bytes -= purged.bytes;
-        let mut bytes = 0;
         if let Owner::Queue(queue) = &mut feed.owner {
             queue.volatile_depth -= purged.messages;
-            bytes = queue.record.keep(in_flight - queue.volatile_depth);
+            let left = in_flight - queue.volatile_depth;
+            self.flow
+                .clear_queue((key, feed.number, &mut queue.record), left);
         }
         self.outbox.touch_feed(key, feed);
-        self.flow.free_of(key, bytes);
-        self.flow.temp.truncate(Target::Queue(key), 0);
-        self.flow.free_volatile(key);
         for sequence in failed {
             self.forget_failure(key, sequence);
         }

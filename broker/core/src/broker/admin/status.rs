@@ -123,7 +123,7 @@ impl Broker {
         );
         let queues = topic.is_none().then(|| self.queues_by_name.after(queue));
         let queues = queues.into_iter().flatten().map(|(name, key)| {
-            let waiting = self.flow.waiting_for(Place::Queue(*key)).count();
+            let waiting = self.blocked_by(Target::Queue(*key)) as usize;
             queue_status(name, &self.feeds[*key], waiting)
         });
         let mut found: Vec<_> = queues.take(most).collect();
@@ -186,14 +186,17 @@ impl Broker {
     /// The number of connections that wait because this destination is full.
     pub(super) fn blocked_by(&self, target: Target) -> u32 {
         let waiting = |place| self.flow.waiting_for(place).count();
-        count(match target {
-            Target::Queue(key) => waiting(Place::Queue(key)),
-            Target::Topic(key) => {
-                waiting(Place::Topic(key))
-                    + waiting(Place::Spill(key))
-                    + waiting(Place::SpillSpace(key))
-            }
-        })
+        count(
+            self.flow.waiting_for_space(target)
+                + match target {
+                    Target::Queue(key) => waiting(Place::Queue(key)),
+                    Target::Topic(key) => {
+                        waiting(Place::Topic(key))
+                            + waiting(Place::Spill(key))
+                            + waiting(Place::SpillSpace(key))
+                    }
+                },
+        )
     }
 
     /// Without [`shared_copies`](Self::shared_copies).

@@ -111,10 +111,10 @@ impl Broker {
             self.loads.pending.remove(&token);
         }
         feed.backlog.drop_from(&mut self.memory);
-        if let Owner::Queue(queue) = &feed.owner {
-            self.flow.free_of(key, queue.record.bytes);
-            self.flow.temp.truncate(Target::Queue(key), 0);
-            self.flow.free_volatile(key);
+        let feed = &mut self.feeds[key];
+        if let Owner::Queue(queue) = &mut feed.owner {
+            self.flow
+                .clear_queue((key, feed.number, &mut queue.record), 0);
         }
         self.forget_queue(key);
         Ok(depth)

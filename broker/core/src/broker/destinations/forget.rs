@@ -159,6 +159,7 @@ impl Broker {
             unreachable!("durable subscriptions have a map of their own")
         };
         self.dispatcher.drains.extend(feed.drains);
+        self.flow.ledger.budgets.leave(Target::Queue(key), 0);
         self.mqtt.queues -= usize::from(owner.record.is_mqtt);
         self.quotas.remove_destination(&owner.record.quota_accounts);
         let name = owner.record.name.as_str();
@@ -188,6 +189,8 @@ impl Broker {
         }
         self.wake_spill_producers(key);
         let topic = self.topics.remove(key).expect("a named topic exists");
+        let budgets = &mut self.flow.ledger.budgets;
+        budgets.leave(Target::Topic(key), topic.stored_bytes());
         self.quotas.remove_destination(&topic.record.quota_accounts);
         self.topics_by_name.remove(topic.record.name.as_str());
         self.durables.recounts.remove_topic(key);

@@ -59,6 +59,7 @@ impl Broker {
     /// It may then return to the brokers and clients that have seen it.
     pub(in crate::broker) fn reissue(&mut self, mut message: Message) -> Message {
         message.broker_path.clear();
+        message.account = 0;
         set_served_queues(&mut message, "");
         set_send_id(&mut message, &self.next_send_id(SEND_ID_PREFIX));
         message

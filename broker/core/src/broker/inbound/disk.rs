@@ -23,6 +23,14 @@ impl Broker {
         }
     }
 
+    /// Reports how many more bytes the disk takes before it is short of space. The default limits of destinations follow
+    /// this figure if it is less than the free part of `store_bytes_max`.
+    pub fn set_disk_headroom(&mut self, bytes: u64) {
+        // These two are deleted before the disk is short of space.
+        let borrowed = self.history.bytes + self.spills.droppable_bytes();
+        self.flow.disk_capacity = Some(bytes.saturating_add(self.stored_bytes() + borrowed));
+    }
+
     /// The target and limit that block a send outside a transaction, if any.
     pub(in crate::broker) fn full_for_send(
         &self,
@@ -32,13 +40,16 @@ impl Broker {
         let place = self.disk_place(send.message.external_body.is_some());
         let schedule = send.schedule.as_ref();
         if schedule.is_some_and(|one| self.is_for_later(one)) {
-            return Some((route.target, place?));
+            return Some((
+                route.target,
+                self.full_for_schedule(route.target, |_| false).or(place)?,
+            ));
         }
         let full = self.staging.blocking_any(route);
         full.or_else(|| self.full_on(route, &send.message))
             .or_else(|| {
                 let place = place?;
-                let mut targets = route.awaited();
+                let mut targets = route.awaited(&send.message).map(|(target, _)| target);
                 let target = targets.find(|target| self.goes_to_disk(*target, &send.message))?;
                 Some((target, place))
             })
@@ -105,6 +116,8 @@ impl Broker {
     }
 
     fn goes_to_disk(&self, target: Target, message: &Message) -> bool {
-        self.is_known(target) && !self.is_temporary(target) && self.needs_store(target, message)
+        self.is_known(target)
+            && !self.is_temporary(target)
+            && self.needs_store(target, (message, message.persistent))
     }
 }

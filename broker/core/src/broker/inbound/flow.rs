@@ -9,13 +9,14 @@
 //! A connection of a JMS client is that of many sessions, which know nothing of each other: behind a
 //! send only those wait that go to the same destination.
 
+mod bound;
 mod commands;
 mod overdraft;
 mod results;
 mod usage;
 
-use std::cell::LazyCell;
-use std::collections::BTreeSet;
+use std::cell::{LazyCell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message as _;
 use replicamq_proto::store::v1::Message;
@@ -28,15 +29,16 @@ use crate::broker::inbound::route::Route;
 use crate::broker::{Broker, owed};
 use crate::policy::Policy;
 use crate::state::body::external_bytes;
-use crate::state::connection::flow::{Delayed, Place, Turn};
+use crate::state::connection::flow::{Delayed, Place, SpaceLimit, Turn};
 use crate::state::connection::ranges::results::JmsResult;
 use crate::state::connection::{Connection, Source};
 use crate::state::entry::{Held, cost};
 use crate::state::outbox::Safe;
-use crate::state::queue::feed::{Feed, Owner};
+use crate::state::queue::feed::Owner;
 use crate::state::topic::Topic;
-use crate::state::transaction::{Target, Transaction};
+use crate::state::transaction::{Prepared, Target, Transaction};
 use crate::util::slab::Key;
+use bound::stored_size;
 pub(in crate::broker) use commands::bytes;
 use commands::{line, passes};
 pub(in crate::broker) use results::keep_jobs;
@@ -44,31 +46,6 @@ pub(in crate::broker) use results::keep_jobs;
 /// Connections that go on at a time, when a lot of room was made at once; the others follow with
 /// whatever happens next.
 const ADMITTED_MAX: usize = 100;
-
-/// What makes room again.
-const CURE: &str = "producers are blocked until messages are consumed; consume or purge messages, or raise the limit";
-
-/// The same for a topic, where each durable subscription keeps messages.
-const TOPIC_CURE: &str = "producers are blocked until the slowest durable subscription consumes messages; delete unused subscriptions (replicamq durable list), or raise the limit";
-
-const SPILL_CURE: &str = "producers are blocked until the slowest subscriber consumes messages; speed up or disconnect that subscriber, or raise the limit";
-
-const DISK_CURE: &str = "producers are blocked until space is free; consume or purge messages, or free space on the nodes that `replicamq status` names";
-
-/// What cannot be stored may take so many times the memory that everything else has to share.
-const MEMORY_FACTOR: u64 = 2;
-
-/// How much there is of something, how much there may be (0: no limit), of what, and who says so.
-#[derive(Debug, Clone, Copy)]
-struct Bound(u64, u64, &'static str, &'static str);
-
-const NONE: Bound = Bound(0, 0, "", "");
-
-impl Bound {
-    fn is_reached(&self) -> bool {
-        self.1 > 0 && self.0 >= self.1
-    }
-}
 
 impl Broker {
     /// Gives back the command, unless it has to wait behind others of its connection.
@@ -138,53 +115,68 @@ impl Broker {
 
     /// What has no room for a message to this target.
     pub(in crate::broker) fn full(&self, target: Target, message: &Message) -> Option<Place> {
+        self.full_unless(target, (message, message.persistent), |_| false)
+    }
+
+    /// The same for a copy with its own persistence, which some limits may not apply to.
+    pub(in crate::broker) fn full_unless(
+        &self,
+        target: Target,
+        copy: (&Message, bool),
+        is_exempt: impl Fn(Place) -> bool,
+    ) -> Option<Place> {
         if !self.is_known(target) {
             // It was temporary: nothing will come there.
             return None;
         }
-        self.lacks_capacity(target, message)
-            .or_else(|| match target {
-                Target::Topic(key) => self.spill_full(key),
-                Target::Queue(_) => None,
-            })
-    }
-
-    /// The same, without the limits on spilled topic messages.
-    fn lacks_capacity(&self, target: Target, message: &Message) -> Option<Place> {
-        if let Some(release) = self.staging.blocking(target) {
+        if let Some(release) = self.staging.blocking(target).filter(|it| !is_exempt(*it)) {
             return Some(release);
         }
+        let blocks = |place| self.is_full(place) && !is_exempt(place);
+        let needs_store = || self.needs_store(target, copy);
         let own = match target {
             Target::Queue(key) => Place::Queue(key),
             Target::Topic(key) => Place::Topic(key),
         };
-        let is_queue = matches!(target, Target::Queue(_));
-        if self.is_full(own) && (is_queue || self.needs_store(target, message)) {
+        if blocks(own) && (matches!(target, Target::Queue(_)) || needs_store()) {
             return Some(own);
         }
+        let store = if copy.1 { Place::Store } else { Place::Temp };
         if self.is_temporary(target) {
-            return self.is_full(Place::Memory).then_some(Place::Memory);
+            if blocks(Place::Memory) {
+                return Some(Place::Memory);
+            }
+        } else if blocks(store) && needs_store() {
+            return Some(store);
+        } else if self.is_space_contested() {
+            let applies = |place| place != Place::Space(target, SpaceLimit::Share) || needs_store();
+            let full = self
+                .space_limits(target)
+                .find(|it| blocks(*it) && applies(*it));
+            if full.is_some() {
+                return full;
+            }
         }
-        let place = if message.persistent {
-            Place::Store
-        } else {
-            Place::Temp
-        };
-        let is_full = self.is_full(place) && self.needs_store(target, message);
-        is_full.then_some(place)
+        match target {
+            Target::Topic(key) => self.spill_full(key).filter(|it| !is_exempt(*it)),
+            Target::Queue(_) => None,
+        }
     }
 
     /// What is not persistent is stored, too, where memory is short or nobody listens; and of a topic only what
     /// durable subscriptions are to have.
-    pub(in crate::broker) fn needs_store(&self, target: Target, message: &Message) -> bool {
-        let bytes = message.encoded_len();
+    pub(in crate::broker) fn needs_store(
+        &self,
+        target: Target,
+        (message, is_persistent): (&Message, bool),
+    ) -> bool {
         match target {
             Target::Queue(key) => {
-                message.persistent
+                is_persistent
                     || message.external_body.is_some()
-                    || !self.has_volatile_room(key, cost(bytes))
+                    || !self.has_volatile_room(key, cost(message.encoded_len()))
             }
-            Target::Topic(key) => self.is_for_store(key, message, bytes),
+            Target::Topic(key) => self.is_for_store(key, message, message.encoded_len()),
         }
     }
 
@@ -194,8 +186,14 @@ impl Broker {
         route: &Route,
         message: &Message,
     ) -> Option<(Target, Place)> {
-        let mut targets = route.awaited();
-        targets.find_map(|target| Some((target, self.full(target, message)?)))
+        let bytes = stored_size(message, route.copies());
+        let is_large = self.is_large_for_store(bytes);
+        route.awaited(message).find_map(|(target, is_persistent)| {
+            let copy = (message, is_persistent);
+            let full = self.full_unless(target, copy, |_| false);
+            let reserve = || is_large.then(|| self.reserve_for(target, copy, bytes))?;
+            Some((target, full.or_else(reserve)?))
+        })
     }
 
     /// The same for a transaction. What it takes from a queue makes room there, and in the store for as much:
@@ -203,45 +201,109 @@ impl Broker {
     pub(in crate::broker) fn full_for(&self, transaction: &Transaction) -> Option<(Target, Place)> {
         let taken = transaction.acknowledged.iter().map(|one| one.source);
         let taken: BTreeSet<Source> = taken.collect();
-        let now = transaction.sends.iter();
-        let now = now.filter(|prepared| prepared.plan.is_none());
-        let targets = now.flat_map(|prepared| {
-            let targets = prepared.targets();
-            targets.map(|(target, _)| (target, &prepared.message))
+        let is_taken =
+            |target| matches!(target, Target::Queue(key) if taken.contains(&Source::Feed(key)));
+        let makes_room = LazyCell::new(|| self.makes_room(transaction));
+        let relieved = RefCell::new(BTreeMap::new());
+        let is_exempt = |place| match place {
+            Place::Spill(_) => true,
+            Place::Store | Place::Temp => *makes_room,
+            Place::Space(..) | Place::Budget(..) => {
+                let mut relieved = relieved.borrow_mut();
+                let is_retry = matches!(place, Place::Space(_, SpaceLimit::Allowance));
+                (is_retry || *makes_room)
+                    && *relieved
+                        .entry(place)
+                        .or_insert_with(|| self.relieves(transaction, place))
+            }
+            _ => false,
+        };
+        let now = transaction.sends.iter().filter(|it| it.plan.is_none());
+        let copies = now.flat_map(|it| {
+            it.modes()
+                .map(|(target, mode)| (target, (&it.message, mode)))
         });
         // One message stands for all staged sends to a destination.
-        let [volatile, persistent] = [false, true].map(|persistent| Message {
+        let stand_ins = [false, true].map(|persistent| Message {
             persistent,
             ..Message::default()
         });
         let staged = transaction.staged.iter().flat_map(|staged| &staged.targets);
-        let staged = staged.map(|(target, is_persistent)| {
-            (
-                *target,
-                if *is_persistent {
-                    &persistent
-                } else {
-                    &volatile
-                },
-            )
+        let staged =
+            staged.map(|(target, mode)| (*target, (&stand_ins[usize::from(*mode)], *mode)));
+        let bytes = transaction.sent_bytes;
+        let is_large = self.is_large_for_store(bytes) && !*makes_room;
+        let mut copies = copies
+            .chain(staged)
+            .filter(|(target, _)| !is_taken(*target));
+        let full = copies.find_map(|(target, copy)| {
+            let full = self.full_unless(target, copy, is_exempt);
+            let reserve = || is_large.then(|| self.reserve_for(target, copy, bytes))?;
+            Some((target, full.or_else(reserve)?))
         });
-        let mut targets = targets.chain(staged).filter(|(target, _)| {
-            let queue = match target {
-                Target::Queue(key) => Some(Source::Feed(*key)),
-                Target::Topic(_) => None,
-            };
-            queue.is_none_or(|queue| !taken.contains(&queue))
-        });
-        let makes_room = LazyCell::new(|| self.makes_room(transaction));
-        let full = targets.find_map(|(target, message)| {
-            let place = self.full(target, message)?;
-            if let Place::Spill(_) = place {
-                return None;
+        let mut later = transaction
+            .sends
+            .iter()
+            .filter(|it| it.plan.is_some() && !is_taken(it.target));
+        full.or_else(|| {
+            later.find_map(|it| Some((it.target, self.full_for_schedule(it.target, is_exempt)?)))
+        })
+        .or_else(|| self.disk_full_for(transaction))
+    }
+
+    /// Whether a transaction may pass a limit on space, because it consumes messages that count against it.
+    fn relieves(&self, transaction: &Transaction, place: Place) -> bool {
+        let (ledger, mut taken) = (&self.flow.ledger, transaction.acknowledged.iter());
+        match place {
+            Place::Space(target, SpaceLimit::Allowance) => {
+                taken.any(|it| ledger.is_of(it.entry.message.account, self.address(target)))
             }
-            let is_of_store = matches!(place, Place::Store | Place::Temp);
-            (!is_of_store || !*makes_room).then_some((target, place))
-        });
-        full.or_else(|| self.disk_full_for(transaction))
+            Place::Budget(id, _) => taken.any(|it| {
+                let account = it.entry.message.account;
+                it.feed()
+                    .is_some_and(|feed| ledger.counts_towards(id, feed, account))
+            }),
+            // A full store leaves no destination a share.
+            _ => self.is_full(Place::Store),
+        }
+    }
+
+    /// The limit that keeps a message for this target out of the schedule.
+    pub(in crate::broker) fn full_for_schedule(
+        &self,
+        target: Target,
+        is_exempt: impl Fn(Place) -> bool,
+    ) -> Option<Place> {
+        if !self.is_known(target) {
+            return None;
+        }
+        let share = Place::Space(target, SpaceLimit::Share);
+        let mut places = [Place::Store].into_iter().chain(self.space_limits(target));
+        places.find(|it| *it != share && self.is_full(*it) && !is_exempt(*it))
+    }
+
+    /// The limit that keeps a due message in the schedule. The last delivery to one destination only moves its bytes.
+    /// Other deliveries add to the store, but an empty destination takes them, so that consumers can drain the schedule.
+    pub(in crate::broker) fn full_for_job(
+        &self,
+        prepared: &Prepared,
+        is_last: bool,
+    ) -> Option<Place> {
+        let is_move = is_last && prepared.copies.is_empty();
+        prepared.modes().find_map(|(target, is_persistent)| {
+            let is_exempt = |place| match place {
+                Place::Space(_, SpaceLimit::Allowance) => true,
+                Place::Store | Place::Space(..) | Place::Budget(..) => {
+                    is_move || self.own_bytes(target) == 0
+                }
+                // Without a limit of its own, this is the store's.
+                Place::Temp => {
+                    self.is_full(Place::Store) && (is_move || self.own_bytes(target) == 0)
+                }
+                _ => false,
+            };
+            self.full_unless(target, (&prepared.message, is_persistent), is_exempt)
+        })
     }
 
     /// Whether a transaction takes at least as much from the store as it brings.
@@ -253,7 +315,9 @@ impl Broker {
                 && one.entry.held == Held::Stored
                 && one.disposition == Disposition::Accepted
         });
-        let taken: usize = taken.map(|one| one.entry.stored_bytes()).sum();
+        let taken: usize = taken
+            .map(|one| one.entry.bytes + external_bytes(&one.entry.message))
+            .sum();
         let sent = transaction.sends.iter();
         let sent: usize = sent
             .map(|send| send.cost() + external_bytes(&send.message))
@@ -263,82 +327,6 @@ impl Broker {
             .as_ref()
             .map_or(0, |_| transaction.sent_bytes);
         taken as u64 >= staged.max(sent as u64)
-    }
-
-    pub(in crate::broker) fn is_full(&self, place: Place) -> bool {
-        self.bounds(place)
-            .into_iter()
-            .any(|bound| bound.is_reached())
-            && !self.flow.lifts(place)
-    }
-
-    fn bounds(&self, place: Place) -> [Bound; 3] {
-        let key = match place {
-            Place::Store => return [self.store_bound(), NONE, NONE],
-            Place::Temp => return [self.overflow_bound(), NONE, NONE],
-            Place::Memory => {
-                let max = self.limits.volatile_bytes_max as u64 * MEMORY_FACTOR;
-                let held = self.memory.volatile as u64;
-                return [Bound(held, max, "bytes", "memory_bytes_max"), NONE, NONE];
-            }
-            Place::Topic(key) => {
-                let topic = self.topics.get(key);
-                let bound = topic.map_or(NONE, |topic| {
-                    let most = self.share_of_store(topic.policy.topic_bytes_max);
-                    Bound(topic.record.bytes, most, "bytes", "topic_bytes_max")
-                });
-                return [bound, NONE, NONE];
-            }
-            Place::Spill(key) | Place::SpillSpace(key) => return self.spill_bounds(key, place),
-            Place::Disk | Place::DiskAfterWrite => {
-                let min = self.disk_bound(place);
-                return [Bound(min, min, "bytes", "minimum free space"), NONE, NONE];
-            }
-            Place::Batch => return [NONE, NONE, NONE],
-            Place::Release(number) => {
-                let releases = self.staging.is_releasing(number).into();
-                return [Bound(releases, 1, "large transaction", "fixed"), NONE, NONE];
-            }
-            Place::Queue(key) => key,
-        };
-        let Some(feed) = self.feeds.get(key) else {
-            return [NONE, NONE, NONE];
-        };
-        let (policy, bytes) = (&feed.policy, feed.bytes());
-        let share = if self.is_temporary(Target::Queue(key)) {
-            self.limits.volatile_queue_bytes_max as u64
-        } else {
-            0
-        };
-        [
-            Bound(
-                bytes,
-                self.share_of_store(policy.queue_bytes_max),
-                "bytes",
-                "queue_bytes_max",
-            ),
-            Bound(
-                feed.depth(),
-                policy.queue_messages_max,
-                "messages",
-                "queue_messages_max",
-            ),
-            Bound(bytes, share, "bytes", "share of memory"),
-        ]
-    }
-
-    fn spill_bounds(&self, key: Key<Topic>, place: Place) -> [Bound; 3] {
-        let Some((bytes, policy)) = self.blocking_spill(key) else {
-            return [NONE, NONE, NONE];
-        };
-        if place == Place::Spill(key) {
-            let own = Bound(bytes, policy.spill_bytes_max, "bytes", "spill_bytes_max");
-            return [own, NONE, NONE];
-        }
-        let most = self.share_of_store(policy.topic_bytes_max);
-        let space = self.spill_space_limit(bytes);
-        let space = space.map_or(NONE, |(limit, name)| Bound(limit, limit, "bytes", name));
-        [space, Bound(bytes, most, "bytes", "topic_bytes_max"), NONE]
     }
 
     /// A send, or the commit of some, finds no room: it waits, or is refused.
@@ -358,7 +346,13 @@ impl Broker {
         {
             self.detach_body(&mut send.message);
         }
-        if let Place::Queue(_) | Place::Topic(_) | Place::Spill(_) | Place::SpillSpace(_) = place {
+        if let Place::Queue(_)
+        | Place::Topic(_)
+        | Place::Spill(_)
+        | Place::SpillSpace(_)
+        | Place::Space(..)
+        | Place::Budget(..) = place
+        {
             self.tell_full((key, &command), target);
         }
         let refusal = self.why_full(place);
@@ -406,44 +400,14 @@ impl Broker {
         }
     }
 
-    pub(in crate::broker) fn why_full(&self, place: Place) -> Refusal {
-        let mut bounds = self.bounds(place).into_iter();
-        let reached = bounds.rfind(Bound::is_reached);
-        let Bound(_, limit, unit, key) = reached.unwrap_or(NONE);
-        let cure = match place {
-            Place::Topic(_) => TOPIC_CURE,
-            Place::Spill(_) | Place::SpillSpace(_) => SPILL_CURE,
-            Place::Release(_) => {
-                "producers continue when its messages have reached their destinations"
-            }
-            Place::Disk | Place::DiskAfterWrite => DISK_CURE,
-            Place::Queue(_) | Place::Store | Place::Temp | Place::Memory | Place::Batch => CURE,
-        };
-        let place = match place {
-            Place::Queue(queue) => self.address(Target::Queue(queue)).to_string(),
-            Place::Topic(topic) | Place::Spill(topic) | Place::SpillSpace(topic) => {
-                self.address(Target::Topic(topic)).to_string()
-            }
-            Place::Store => "the store".to_owned(),
-            Place::Temp => "the store for non-persistent messages".to_owned(),
-            Place::Memory => "the memory for temporary queues".to_owned(),
-            Place::Release(_) => "the commit in progress".to_owned(),
-            Place::Disk | Place::DiskAfterWrite => "the disk".to_owned(),
-            Place::Batch => "the pending log batch".to_owned(),
-        };
-        Refusal::Full {
-            place,
-            limit,
-            unit,
-            key,
-            cure,
-        }
-    }
-
     /// Whether what a topic keeps may be in the way of others.
     pub(in crate::broker) fn is_crowded(&self, key: Key<Topic>) -> bool {
         let places = [Place::Store, Place::Temp, Place::Disk, Place::Topic(key)];
-        places.into_iter().any(|place| self.is_full(place))
+        let space = self
+            .is_space_contested()
+            .then(|| self.space_limits(Target::Topic(key)));
+        let mut places = places.into_iter().chain(space.into_iter().flatten());
+        places.any(|place| self.is_full(place))
     }
 
     /// What durable subscriptions are done with is deleted in large parts; not while it is in the way
@@ -483,6 +447,21 @@ impl Broker {
         }
     }
 
+    /// Wakes the producers whose limits have risen because other destinations, the schedule or the disk freed space.
+    pub(in crate::broker) fn review_shared_limits(&mut self) {
+        let mut places: Vec<Place> = self.flow.waiting().map(|((place, _), _)| place).collect();
+        places.dedup();
+        for place in places {
+            let is_shared = matches!(
+                place,
+                Place::Store | Place::SpillSpace(_) | Place::Space(..) | Place::Budget(..)
+            );
+            if is_shared && !self.is_full(place) {
+                self.flow.free(place);
+            }
+        }
+    }
+
     /// What is not persistent waits for the store only as long as memory is short.
     pub(in crate::broker) fn admit_to_memory(&mut self, effects: &mut Vec<Effect>) {
         let waiting: Vec<(Turn, Key<Connection>)> = self.flow.waiting_for(Place::Temp).collect();
@@ -496,14 +475,16 @@ impl Broker {
         }
     }
 
-    /// Whether there is room by now for what a line waits with.
+    /// Whether there is room by now for what waits for [`Place::Temp`].
     fn has_room(&self, key: Key<Connection>, turn: Turn) -> bool {
         let Some(waiting) = self.clients.connections[key].waiting_since(turn) else {
             return false;
         };
         let first = waiting.first();
         if let Some(Command::Send(send)) = first {
-            return self.full(waiting.target, &send.message).is_none();
+            return self
+                .full_unless(waiting.target, (&send.message, false), |_| false)
+                .is_none();
         }
         let full = if let Some(Command::Commit { transaction, .. }) = first {
             let open = self.opened(key, *transaction);
@@ -582,24 +563,6 @@ impl Broker {
         if others == 0 {
             self.clients.connections[key].is_held = false;
             effects.push(Effect::Resume { connection });
-        }
-    }
-}
-
-impl Feed {
-    /// Messages, delivered or not.
-    pub(crate) fn depth(&self) -> u64 {
-        match &self.owner {
-            Owner::Queue(queue) => queue.record.depth + queue.volatile_depth,
-            Owner::Durable(_) | Owner::Shared(_) => 0,
-        }
-    }
-
-    /// What they cost, in the store or in memory.
-    pub(crate) fn bytes(&self) -> u64 {
-        match &self.owner {
-            Owner::Queue(queue) => queue.record.bytes + self.volatile_bytes as u64,
-            Owner::Durable(_) | Owner::Shared(_) => 0,
         }
     }
 }

@@ -10,7 +10,6 @@ use crate::api::effect::Effect;
 use crate::broker::Broker;
 use crate::broker::subscriptions::retention::Retained;
 use crate::keyspace::message::Log;
-use crate::message::priority::level;
 use crate::state::connection::Connection;
 use crate::state::discard::DiscardReason;
 use crate::state::entry::{Entry, Held, cost, stored_cost};
@@ -59,7 +58,7 @@ impl Broker {
             return self.outbox.everything();
         }
         if let Some(plan) = &prepared.plan {
-            let safe = self.put_off(prepared.message, plan);
+            let safe = self.put_off(Some(prepared.target), prepared.message, plan);
             self.remember(digest, safe);
             return safe;
         }
@@ -96,6 +95,9 @@ impl Broker {
         effects: &mut Vec<Effect>,
     ) -> Safe {
         self.number_copy(&mut copy);
+        if !self.flow.ledger.budgets.is_empty() {
+            self.charge_session_copy(&mut copy);
+        }
         let Copied {
             target,
             mut message,
@@ -152,12 +154,8 @@ impl Broker {
         self.traffic.enqueued += 1;
         feed.last_put = self.outbox.number();
         if let Owner::Queue(queue) = &mut feed.owner {
-            queue.record.add(bytes);
-            queue.record.place(sequence, level(&message));
-            self.flow.stored_bytes += bytes as u64;
-            self.flow
-                .temp
-                .add(Target::Queue(key), sequence, &message, bytes as u64);
+            let record = (key, feed.number, &mut queue.record);
+            self.flow.add_to_queue(record, sequence, &message, bytes);
         }
         let message_key = feed.log.key(sequence);
         self.outbox
@@ -365,7 +363,7 @@ impl Broker {
         let bytes = stored_cost(message, *encoded_bytes) as u64;
         topic.record.bytes += bytes;
         topic.is_mortal |= message.expires_ms != 0;
-        self.flow.stored_bytes += bytes;
+        self.flow.add_stored(Target::Topic(*key), bytes);
         self.flow
             .temp
             .add(Target::Topic(*key), *sequence, message, bytes);

@@ -57,10 +57,16 @@ impl Route {
             .chain(self.sessions.iter().map(SessionCopy::target))
     }
 
-    /// The destinations whose limits make the producer wait.
-    pub(in crate::broker) fn awaited(&self) -> impl Iterator<Item = Target> {
-        let sessions = self.sessions.iter().filter_map(SessionCopy::awaited);
-        self.destinations().chain(sessions)
+    /// The destinations whose limits make the producer wait, and whether the message is persistent in each.
+    pub(in crate::broker) fn awaited(
+        &self,
+        message: &Message,
+    ) -> impl Iterator<Item = (Target, bool)> {
+        let sessions = self.sessions.iter();
+        let sessions = sessions.filter_map(|it| Some((it.awaited()?, it.is_stored(message))));
+        self.destinations()
+            .map(|it| (it, message.persistent))
+            .chain(sessions)
     }
 }
 

@@ -7,29 +7,31 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use prost::Message as _;
-use replicamq_proto::store::v1::{Header, Message};
+use replicamq_proto::store::v1::Message;
 
-use crate::api::cron::{Cron, CronError};
 use crate::api::effect::{Effect, LoadRequest};
 use crate::api::refusal::Refusal;
 use crate::api::schedule::{Due, Repeat, Schedule};
 use crate::broker::{Broker, LoadFor};
-use crate::compatibility::{Compatibility, Difference};
+use crate::compatibility::Difference;
 use crate::keyspace::kind_range;
 use crate::keyspace::schedule::{self, Job, Place, Record, TOTALS_KIND};
-use crate::message::survey::checksum;
 use crate::state::agenda::overdue::Wait;
 use crate::state::agenda::{Leaving, Reading};
 use crate::state::body::external_bytes;
 use crate::state::discard::DiscardReason;
+use crate::state::entry::cost;
 use crate::state::outbox::Safe;
 use crate::state::reached;
+use crate::state::space::ledger::Holder;
 use crate::state::transaction::{Plan, Prepared, Target};
-use crate::util::time_zone::TimeZone;
 
 mod errand;
+mod job;
 
 pub(in crate::broker) use errand::{is_errand, is_errand_address, job_page};
+use job::{FIRST_JOB_MIN, destination_of, first_job, job_bytes, job_id, name_job};
+pub(in crate::broker) use job::{read, schedule_of};
 
 /// What a message from the schedule carries, and by what name its job is removed.
 pub(in crate::broker) const JOB_ID: &str = "scheduledJobId";
@@ -155,8 +157,14 @@ impl Broker {
         })
     }
 
-    /// A message begins to wait. There is room for it.
-    pub(in crate::broker) fn put_off(&mut self, message: Message, plan: &Plan) -> Safe {
+    /// A message begins to wait. There is room for it. It is charged to `target`, or else to its first address.
+    pub(in crate::broker) fn put_off(
+        &mut self,
+        target: Option<Target>,
+        mut message: Message,
+        plan: &Plan,
+    ) -> Safe {
+        message.account = self.schedule_account(target, &message.destination);
         if self.agenda.totals.next_job < FIRST_JOB_MIN {
             self.agenda.totals.next_job += self.broker_id().map_or(0, first_job);
         }
@@ -181,13 +189,22 @@ impl Broker {
         encoder.put_encoded(&place.key(), record, encoded_bytes);
         if let Some(message) = &record.message {
             encoder.refer(&place.key(), message);
+            let (ledger, bytes) = (&mut self.flow.ledger, job.bytes + cost(0) as u64);
+            self.agenda.totals.charged_bytes +=
+                ledger.charge(Holder::Schedule, message.account, bytes);
         }
         encoder.put(&Job::key(place.job), &job.value());
         let batch = self.outbox.number();
         self.agenda.put(place.due_ms, job.bytes, batch);
     }
 
-    fn take_job(&mut self, place: Place, bytes: u64) {
+    fn take_job(&mut self, place: Place, bytes: u64, record: &Record) {
+        let account = record.message.as_ref().map_or(0, |it| it.account);
+        let refunded = self
+            .flow
+            .ledger
+            .refund(Holder::Schedule, account, bytes + cost(0) as u64);
+        self.agenda.totals.charged_bytes -= refunded;
         let encoder = &mut self.outbox.encoder;
         encoder.delete(&place.key());
         encoder.delete(&Job::key(place.job));
@@ -370,7 +387,7 @@ impl Broker {
             if Some(place.due_ms) <= next_after(planned_ms)
                 && let Some(due_ms) = next_after(self.now_ms).filter(|it| *it < place.due_ms)
             {
-                self.take_job(place, bytes);
+                self.take_job(place, bytes, &record);
                 self.agenda.job_moved(place, Place { due_ms, ..place });
                 self.put_job(Place { due_ms, ..place }, &record);
             }
@@ -400,14 +417,14 @@ impl Broker {
         };
         let schedule = schedule_of(&record).expect("only a line that was understood is stored");
         let message = self.delivery(&record, place.job, schedule.is_repeated());
-        let routed = self.route_job(message);
+        let routed = self.route_job(message, schedule.next(due, self.now_ms).is_none());
         if let Err(Some(wait)) = routed {
             return self
                 .agenda
                 .overdue
                 .block(destination_of(&record), place, Some(wait));
         }
-        self.take_job(place, bytes);
+        self.take_job(place, bytes, &record);
         self.outbox.urge();
         let next = if let Ok(prepared) = routed {
             match prepared {
@@ -441,6 +458,7 @@ impl Broker {
     /// What is delivered now. Its time to live begins.
     fn delivery(&self, record: &Record, job: u64, is_repeated: bool) -> Message {
         let mut message = record.message.clone().unwrap_or_default();
+        message.account = 0;
         if is_repeated {
             // Each is a message of its own.
             message.id.clear();
@@ -457,7 +475,11 @@ impl Broker {
     }
 
     /// Like [`Self::direct`], and checks for capacity. The error has a wait if the obstacle is the destination's.
-    fn route_job(&mut self, message: Message) -> Result<Option<Prepared>, Option<Wait>> {
+    fn route_job(
+        &mut self,
+        message: Message,
+        is_last: bool,
+    ) -> Result<Option<Prepared>, Option<Wait>> {
         let destination = message.destination.clone();
         let retry_ms = self.limits.schedule_retry_ms;
         let Ok(routed) = self.direct(message) else {
@@ -467,10 +489,9 @@ impl Broker {
             };
             return Err(self.find_route(&destination).is_err().then_some(wait));
         };
-        let limit = routed.as_ref().and_then(|prepared| {
-            let mut targets = prepared.targets();
-            targets.find_map(|(target, _)| self.full(target, &prepared.message))
-        });
+        let limit = routed
+            .as_ref()
+            .and_then(|it| self.full_for_job(it, is_last));
         if limit.is_some() {
             let until_ms = self.now_ms + (retry_ms << RETRY_DOUBLED_MAX);
             return Err(Some(Wait { limit, until_ms }));
@@ -520,74 +541,4 @@ impl Broker {
         self.check_size(&prepared)?;
         Ok(Some(prepared))
     }
-}
-
-/// The size of a job, as counted against the limit on all scheduled messages.
-fn job_bytes(record: &Record, encoded_bytes: usize) -> u64 {
-    (encoded_bytes + record.message.as_ref().map_or(0, external_bytes)) as u64
-}
-
-fn destination_of(record: &Record) -> &str {
-    record
-        .message
-        .as_ref()
-        .map_or("", |message| &message.destination)
-}
-
-fn name_job(message: &mut Message, job: u64) {
-    message.headers.retain(|header| header.name != JOB_ID);
-    message.headers.push(Header {
-        name: JOB_ID.to_owned(),
-        value: job_id(job),
-    });
-}
-
-/// The lowest result of [`first_job`].
-const FIRST_JOB_MIN: u64 = 100_000_000_000_000;
-
-/// Each broker numbers its jobs from another point, so that a client that moves cannot remove a stranger's job.
-/// The numbers stay exact in JavaScript.
-fn first_job(broker_id: &str) -> u64 {
-    FIRST_JOB_MIN + checksum(0, broker_id.as_bytes()) % (8 * FIRST_JOB_MIN)
-}
-
-fn job_id(job: u64) -> String {
-    format!("ID:replicamq-job-{job}")
-}
-
-pub(in crate::broker) fn schedule_of(record: &Record) -> Result<Schedule, CronError> {
-    let expected = "a time zone rule";
-    let zone = record.time_zone.as_deref();
-    let zone = zone.map(|rule| TimeZone::parse(rule).ok_or(CronError { expected }));
-    let zone = zone.transpose()?;
-    let dialect = if record.activemq_cron {
-        Compatibility::ActiveMq
-    } else {
-        Compatibility::Native
-    };
-    let parse = |line| Cron::parse_in(line, dialect, zone.as_ref());
-    Ok(Schedule {
-        not_before_ms: 0,
-        delay_ms: record.delay_ms,
-        period_ms: record.period_ms,
-        repeat: record.repeat.into(),
-        cron: record.cron.as_deref().map(parse).transpose()?,
-        properties: record.properties.clone(),
-    })
-}
-
-/// Waiting messages, with the length of their records. What does not parse is damage that the
-/// store's checksums did not catch: to go on would be to lose it in silence.
-pub(in crate::broker) fn read(
-    pairs: Vec<(Bytes, Bytes)>,
-) -> impl Iterator<Item = (Place, u64, Record)> {
-    pairs.into_iter().map(|(key, value)| {
-        let bytes = value.len();
-        match (Place::parse(&key), schedule::parse_value(value)) {
-            (Ok(place), Ok(record)) => (place, job_bytes(&record, bytes), record),
-            (Err(damage), _) | (_, Err(damage)) => {
-                panic!("the scheduled message under key {key:02x?} is damaged: {damage}")
-            }
-        }
-    })
 }

@@ -8,6 +8,7 @@ use prost::Message as _;
 use replicamq_proto::store::v1::Message;
 
 use super::subscribe::may_share;
+use crate::api::address::Address;
 use crate::api::command::{Credit, Disposition, Subscribe};
 use crate::api::effect::{Delivery, Effect};
 use crate::api::ids::{DeliveryId, SubscriptionId};
@@ -23,6 +24,7 @@ use crate::state::mqtt::{Member, Session};
 use crate::state::outbox::Safe;
 use crate::state::queue::backlog::Loaded;
 use crate::state::queue::feed::Feed;
+use crate::state::space::ledger::Holder;
 use crate::state::transaction::{Copied, Target};
 use crate::util::slab::Key;
 
@@ -122,7 +124,10 @@ impl Broker {
     ) -> bool {
         let session = self.clients.connections[connection].mqtt;
         let queue = session.and_then(|session| self.mqtt.sessions[session].queue);
-        queue.is_some_and(|queue| place == Place::Queue(queue))
+        queue.is_some_and(|queue| {
+            place == Place::Queue(queue)
+                || matches!(place, Place::Space(target, _) if target == Target::Queue(queue))
+        })
     }
 
     pub(super) fn release_mqtt_queue(&mut self, key: Key<Feed>) {
@@ -161,6 +166,20 @@ impl Broker {
             fields.packet_id = u32::try_from(offset).expect("it is below a u16") + 1;
         }
         if !std::mem::take(&mut fields.queue).is_empty() {
+            copy.encoded_bytes = copy.message.encoded_len();
+        }
+    }
+
+    /// Charges a copy for an MQTT queue to the budgets of its topic.
+    pub(in crate::broker) fn charge_session_copy(&mut self, copy: &mut Copied) {
+        let ledger = &mut self.flow.ledger;
+        if let Target::Queue(key) = copy.target
+            && self.feeds[key].is_mqtt()
+            && let Ok(topic) = Address::parse(&copy.message.destination, usize::MAX)
+            && let Some(name) = &ledger.budgets.topic_pattern(topic.name)
+        {
+            let holder = Holder::Queue(key, self.feeds[key].number);
+            copy.message.account = ledger.open(holder, Address { name, ..topic });
             copy.encoded_bytes = copy.message.encoded_len();
         }
     }

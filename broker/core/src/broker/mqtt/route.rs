@@ -49,7 +49,7 @@ impl SessionCopy {
         (self.fields.qos > 0 || self.is_lossless).then_some(Target::Queue(self.queue))
     }
 
-    fn is_stored(&self, message: &Message) -> bool {
+    pub(in crate::broker) fn is_stored(&self, message: &Message) -> bool {
         self.is_persistent && self.fields.qos > 0 && message.persistent
     }
 }
@@ -163,7 +163,9 @@ impl Broker {
                 route.sessions.extend(self.match_group(group, published));
             }
         }
-        route.sessions.retain_mut(|copy| self.admits_copy(copy));
+        route
+            .sessions
+            .retain_mut(|copy| self.admits_copy(copy, message));
     }
 
     /// Whether the filter of any MQTT subscription matches a topic.
@@ -243,11 +245,14 @@ impl Broker {
     }
 
     /// Unless the topic is lossless, a stalled subscriber loses QoS 0 messages instead of blocking their publishers.
-    fn admits_copy(&mut self, copy: &mut SessionCopy) -> bool {
+    fn admits_copy(&mut self, copy: &mut SessionCopy, message: &Message) -> bool {
         let limit = self.limits.volatile_queue_bytes_max as u64;
+        let is_release = |place| matches!(place, Place::Release(_));
         copy.is_lossless = self.topics[copy.topic].policy.is_lossless();
         if copy.awaited().is_some()
-            || !self.is_full(Place::Queue(copy.queue))
+            || self
+                .full_unless(copy.target(), (message, false), is_release)
+                .is_none()
                 && (self.feeds[copy.queue].bytes() < limit
                     || self.mqtt_queue_may_spill(copy.queue, copy.topic))
         {

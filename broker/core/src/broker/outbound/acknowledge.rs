@@ -12,7 +12,6 @@ use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::advisory::Fate;
 use crate::broker::subscriptions::retention::Retained;
-use crate::message::priority::level;
 use crate::state::connection::behavior::OnLateAcknowledgement;
 use crate::state::connection::ends::Candidates;
 use crate::state::connection::ranges::{Claim, End};
@@ -22,7 +21,7 @@ use crate::state::entry::{Entry, Held};
 use crate::state::outbox::Safe;
 use crate::state::queue::feed::{Feed, Owner};
 use crate::state::queue::groups;
-use crate::state::transaction::{Acknowledged, Target, Transaction};
+use crate::state::transaction::{Acknowledged, Transaction};
 use crate::util::slab::Key;
 
 /// Why a message was refused, as it is kept with it.
@@ -517,13 +516,9 @@ impl Broker {
         let feed = &mut self.feeds[key];
         match &mut feed.owner {
             Owner::Queue(queue) => {
-                let bytes = queue.record.remove(entry.sequence, entry.stored_bytes());
-                queue.record.displace(level(&entry.message));
-                self.flow.free_of(key, bytes);
-                let cost = entry.stored_bytes() as u64;
+                let (record, bytes) = ((key, feed.number, &mut queue.record), entry.stored_bytes());
                 self.flow
-                    .temp
-                    .remove(Target::Queue(key), entry.sequence, &entry.message, cost);
+                    .remove_from_queue(record, entry.sequence, &entry.message, bytes);
                 self.outbox.encoder.delete(&feed.log.key(entry.sequence));
                 feed.delete(entry.sequence, self.outbox.number());
             }

@@ -22,6 +22,7 @@ use crate::state::discard::{DiscardReason, Removal, RemovalReason};
 use crate::state::duplicate::digest;
 use crate::state::outbox::Safe;
 use crate::state::queue::feed::{Feed, Owner};
+use crate::state::space::ledger::Holder;
 use crate::state::topic::Topic;
 use crate::state::transaction::{Acknowledged, Prepared, Target};
 use crate::util::slab::Key;
@@ -184,6 +185,12 @@ impl Broker {
                 value: format!("{}-{}", self.epoch, self.feeds[letters].next),
             });
         }
+        let Address { kind, name } = self.origin(source, message);
+        let (holder, name) = (
+            Holder::Queue(letters, self.feeds[letters].number),
+            name.to_owned(),
+        );
+        letter.account = self.flow.ledger.open(holder, Address { kind, name: &name });
         let encoded_bytes = letter.encoded_len();
         self.tell_message(Fate::Dead, source, message);
         let safe = self.enqueue(letters, letter, encoded_bytes);

@@ -91,6 +91,7 @@ impl Broker {
         self.check_sweeps(effects);
         self.refuse_late(effects);
         self.review_results(effects);
+        self.review_shared_limits();
         self.admit_to_memory(effects);
     }
 

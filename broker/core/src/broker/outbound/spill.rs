@@ -43,6 +43,11 @@ pub(in crate::broker) struct Spills {
 }
 
 impl Spills {
+    /// The stored size of the messages that do not block producers.
+    pub(in crate::broker) fn droppable_bytes(&self) -> u64 {
+        self.log.droppable_bytes
+    }
+
     pub(in crate::broker) fn contains(&self, subscriber: Subscriber) -> bool {
         self.by_subscriber.contains_key(&subscriber)
     }
@@ -80,7 +85,8 @@ impl Broker {
             let (position, record) = spills.log.append(publication, topic.policy.blocks());
             if record.is_blocking {
                 topic.spilled_bytes += u64::from(record.stored_bytes);
-                self.flow.stored_bytes += u64::from(record.stored_bytes);
+                self.flow
+                    .add_stored(Target::Topic(publication.topic), record.stored_bytes.into());
                 self.flow.temp.spilled_bytes += u64::from(record.stored_bytes);
             }
             position
@@ -185,7 +191,8 @@ impl Broker {
     fn release_position(&mut self, position: u64) {
         let released = self.spills.log.release(position);
         if let Some(record) = released.filter(|record| record.is_blocking) {
-            self.flow.free_stored(record.stored_bytes.into());
+            self.flow
+                .free_stored(Target::Topic(record.topic), record.stored_bytes.into());
             self.flow.temp.spilled_bytes -= u64::from(record.stored_bytes);
             self.wake_spill_producers(record.topic);
             if let Some(topic) = self.topics.get_mut(record.topic) {

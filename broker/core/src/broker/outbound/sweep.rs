@@ -20,12 +20,10 @@ use crate::broker::outbound::dead_letter::Cause;
 use crate::broker::outbound::expiry::LOOKS_MAX;
 use crate::broker::subscriptions::retention::Retained;
 use crate::broker::{Broker, LoadFor};
-use crate::message::priority::level;
 use crate::state::connection::Source;
 use crate::state::entry::{Entry, Held, stored_cost};
 use crate::state::queue::backlog::{Loaded, never_if_0};
 use crate::state::queue::feed::{Feed, Owner};
-use crate::state::transaction::Target;
 use crate::util::slab::Key;
 
 /// A subscription's sweep waits for a live message that expires within this time.
@@ -308,18 +306,15 @@ impl Broker {
                 && let Owner::Queue(queue) = &mut feed.owner
             {
                 let cost = stored_cost(&message, encoded_bytes);
-                let bytes = queue.record.remove(sequence, cost);
-                queue.record.displace(level(&message));
+                let record = (sweep.feed, feed.number, &mut queue.record);
+                self.flow
+                    .remove_from_queue(record, sequence, &message, cost);
                 self.outbox.encoder.delete(&feed.log.key(sequence));
                 if feed.failed.forget(sequence) {
                     self.outbox.encoder.delete(&feed.failures().key(sequence));
                 }
                 feed.views.taken(sequence, &message, &mut self.memory);
                 self.outbox.touch_feed(sweep.feed, feed);
-                self.flow.free_of(sweep.feed, bytes);
-                self.flow
-                    .temp
-                    .remove(Target::Queue(sweep.feed), sequence, &message, cost as u64);
                 expired.push((sequence, message));
             }
         }

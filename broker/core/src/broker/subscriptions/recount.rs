@@ -271,7 +271,7 @@ impl Broker {
         };
         topic.record.messages = Some(tally.messages);
         let estimate = std::mem::replace(&mut topic.record.bytes, tally.bytes);
-        self.flow.stored_bytes += tally.bytes;
+        self.flow.add_stored(Target::Topic(key), tally.bytes);
         self.flow.free_of_topic(key, estimate);
         self.flow
             .temp

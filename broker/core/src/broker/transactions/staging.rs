@@ -166,12 +166,12 @@ impl Broker {
         staged.bytes += bytes as u64;
         staged.from = send.from;
         self.staging.bytes += bytes as u64;
-        for (target, _) in send.targets() {
+        for (target, is_copy_persistent) in send.modes() {
             let is_persistent = staged.targets.entry(target).or_insert_with(|| {
                 self.hold_on(target);
                 false
             });
-            *is_persistent |= send.message.persistent;
+            *is_persistent |= is_copy_persistent;
         }
     }
 

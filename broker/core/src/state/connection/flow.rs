@@ -2,6 +2,8 @@
 //!
 //! Knows nothing of what a destination holds; `broker/inbound/flow.rs` decides who waits.
 
+mod stored;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::api::command::Command;
@@ -9,6 +11,8 @@ use crate::api::ids::Receipt;
 use crate::api::refusal::Refusal;
 use crate::state::connection::Connection;
 use crate::state::queue::feed::Feed;
+use crate::state::space::budgets::BudgetId;
+use crate::state::space::ledger::Ledger;
 use crate::state::temp_usage::TempUsage;
 use crate::state::topic::Topic;
 use crate::state::transaction::Target;
@@ -36,6 +40,20 @@ pub(crate) enum Place {
     Batch,
     /// The staged transaction with this number, whose messages come first.
     Release(u64),
+    /// A limit of one destination that follows the free space.
+    Space(Target, SpaceLimit),
+    /// A `total_bytes_max`, for the sends to one of its destinations.
+    Budget(BudgetId, Target),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum SpaceLimit {
+    /// For its own messages, unless its policy sets a limit.
+    Share,
+    /// For its dead letters and scheduled messages.
+    Allowance,
+    /// For a send of this many bytes, while it has no consumer.
+    Reserve(u32),
 }
 
 impl Place {
@@ -48,7 +66,9 @@ impl Place {
             | Self::Store
             | Self::Temp
             | Self::Disk
-            | Self::DiskAfterWrite => true,
+            | Self::DiskAfterWrite
+            | Self::Space(..)
+            | Self::Budget(..) => true,
             Self::Queue(_) | Self::Memory | Self::Batch | Self::Release(_) => false,
         }
     }
@@ -105,6 +125,9 @@ pub(crate) struct Flow {
     pub(crate) stored_bytes: u64,
     /// The part of them that has overflowed from memory.
     pub(crate) temp: TempUsage,
+    pub(crate) ledger: Ledger,
+    /// The bytes that messages could take before the disk is short of space, if that is known.
+    pub(crate) disk_capacity: Option<u64>,
     /// Bytes of all commands that wait.
     pub(crate) waiting_bytes: usize,
     pub(crate) disk_shortage: Option<DiskShortage>,
@@ -236,31 +259,6 @@ impl Flow {
         }
     }
 
-    /// A message of a queue is gone, and so many bytes from the store.
-    pub(crate) fn free_of(&mut self, queue: Key<Feed>, stored_bytes: u64) {
-        self.free_stored(stored_bytes);
-        if !self.is_idle() {
-            self.freed.insert(Place::Queue(queue));
-        }
-    }
-
-    /// So many bytes are gone from the store, that a topic had there.
-    pub(crate) fn free_of_topic(&mut self, topic: Key<Topic>, bytes: u64) {
-        self.free_stored(bytes);
-        if !self.is_idle() {
-            self.freed.insert(Place::Topic(topic));
-        }
-    }
-
-    /// So many bytes are gone from the store.
-    pub(crate) fn free_stored(&mut self, bytes: u64) {
-        self.stored_bytes -= bytes;
-        if bytes > 0 && !self.is_idle() {
-            self.freed
-                .extend([Place::Store, Place::Temp, Place::DiskAfterWrite]);
-        }
-    }
-
     /// Those who wait for this place may go on.
     pub(crate) fn free(&mut self, place: Place) {
         if !self.is_idle() {
@@ -298,6 +296,18 @@ impl Flow {
     ) -> impl Iterator<Item = (Turn, Key<Connection>)> {
         let line = self.lines.range((place, 0)..=(place, u64::MAX));
         line.map(|(turn, key)| (*turn, *key))
+    }
+
+    /// The number of lines that wait for a [`Place::Space`] or [`Place::Budget`] of this destination.
+    pub(crate) fn waiting_for_space(&self, target: Target) -> usize {
+        let first = (Place::Space(target, SpaceLimit::Share), 0);
+        let last = (
+            Place::Space(target, SpaceLimit::Reserve(u32::MAX)),
+            u64::MAX,
+        );
+        let budgets = self.ledger.budgets.of(target).iter();
+        let in_budgets = budgets.flat_map(|id| self.waiting_for(Place::Budget(*id, target)));
+        self.lines.range(first..=last).count() + in_budgets.count()
     }
 
     /// Everybody who waits, place by place.

@@ -236,6 +236,7 @@ impl AdminHandle {
                     .map(reached_limit)
                     .collect(),
                 rejecting_duplicates: totals.rejecting_duplicates,
+                filled_limits: totals.filled_limits.iter().map(effective::usage).collect(),
                 abandoned_subscriptions: abandoned.collect(),
                 memory_bytes: totals.memory_bytes,
                 memory_bytes_max: totals.memory_bytes_max,

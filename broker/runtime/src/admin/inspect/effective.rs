@@ -4,10 +4,10 @@ use replicamq_config::effective_policy::{self, Setting, Source};
 use replicamq_config::{Config, Share};
 use replicamq_core::Address;
 use replicamq_core::admin::Destination;
-use replicamq_core::explain::{Effective, Limit};
+use replicamq_core::explain::{ALLOWANCE, Effective, Limit, Occupant};
 use replicamq_proto::admin::v1 as wire;
 
-const SHARE: &str = "three quarters of store_bytes_max";
+const SHARE: &str = "three times the free space of the store";
 
 /// Sets only `policy` and `limits`.
 pub(super) fn detail(
@@ -25,16 +25,13 @@ pub(super) fn detail(
         .map(|one| setting(one, address))
         .collect();
     let limit = |limit: &Limit| wire::EffectiveLimit {
-        key: limit.key.to_owned(),
-        unit: limit.unit.to_owned(),
-        used: limit.used,
-        max: limit.max,
-        is_shared: limit.is_shared,
         origin: match limit.key {
             "store_bytes_max" => configured(config.limits.store_bytes_max),
             "temp_bytes_max" => configured(config.limits.temp_bytes_max),
             "queue_bytes_max" if effective.policy.queue_bytes_max == 0 => SHARE.to_owned(),
             "topic_bytes_max" if effective.policy.topic_bytes_max == 0 => SHARE.to_owned(),
+            "total_bytes_max" => format!("the policy for {}", limit.scope),
+            ALLOWANCE => format!("{SHARE}, for its dead letters and scheduled messages"),
             key => {
                 let setting = policy.iter().find(|setting| setting.key == key);
                 setting
@@ -42,11 +39,31 @@ pub(super) fn detail(
                     .unwrap_or_default()
             }
         },
+        ..usage(limit)
     };
     wire::DestinationDetail {
         limits: effective.limits.iter().map(limit).collect(),
         policy,
         ..Default::default()
+    }
+}
+
+/// A limit without its origin.
+pub(super) fn usage(limit: &Limit) -> wire::EffectiveLimit {
+    let occupant = |one: &Occupant| wire::Occupant {
+        destination: one.destination.clone(),
+        is_charged: one.is_charged,
+        bytes: one.bytes,
+    };
+    wire::EffectiveLimit {
+        key: limit.key.to_owned(),
+        unit: limit.unit.to_owned(),
+        used: limit.used,
+        max: limit.max,
+        is_shared: limit.is_shared,
+        origin: String::new(),
+        scope: limit.scope.clone(),
+        largest: limit.largest.iter().map(occupant).collect(),
     }
 }
 

@@ -379,9 +379,28 @@ impl Problems {
             let remedy = "Start its consumer, or remove it with `replicamq durable delete`. If a STOMP client sends durable:true with a new id at each start, set compatibility = \"activemq\".";
             self.add(WARNING, "subscription_abandoned", summary, remedy);
         }
-        if let Some(summary) = near_limit("store", totals.store_bytes, totals.store_bytes_max) {
-            let remedy = "Consume or purge messages, or raise store_bytes_max. Producers block at the limit.";
-            self.add(WARNING, "store_near_limit", summary, remedy);
+        for limit in &totals.filled_limits {
+            let what = match limit.key.as_str() {
+                "store_bytes_max" => "store",
+                "temp_bytes_max" => "non-persistent store",
+                _ => &limit.scope,
+            };
+            if let Some(summary) = near_limit(what, limit.used, limit.max) {
+                let summary = format!(
+                    "{summary} {}",
+                    limit.describe_largest(|it| ByteSize(it).to_string())
+                );
+                let remedy = format!(
+                    "Consume or purge messages, or raise {}. Producers block at the limit.",
+                    limit.key
+                );
+                self.add(
+                    WARNING,
+                    "store_near_limit",
+                    summary.trim_end().to_owned(),
+                    &remedy,
+                );
+            }
         }
         if let Some(summary) = near_limit("memory", totals.memory_bytes, totals.memory_bytes_max) {
             let remedy = "Find the slow consumers, or raise memory_bytes_max. Further non-persistent messages go to the store.";

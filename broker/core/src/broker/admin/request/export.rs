@@ -212,6 +212,14 @@ impl Broker {
     }
 }
 
+/// An account number means nothing to another broker.
+fn portable(message: Message) -> Message {
+    Message {
+        account: 0,
+        ..message
+    }
+}
+
 /// The entry of a message, unless the feed has finished it.
 fn pending_entry(feed: &Feed, sequence: u64, message: Message) -> Option<ExportedEntry> {
     let is_pending = match feed.owner {
@@ -228,7 +236,7 @@ fn pending_entry(feed: &Feed, sequence: u64, message: Message) -> Option<Exporte
     }
     let (deliveries, failures) = feed.backlog.counts(sequence, &feed.failed);
     let entry = wire::Entry {
-        message: Some(message),
+        message: Some(portable(message)),
         redeliveries: deliveries.max(is_open.into()),
         failures,
         ..wire::Entry::default()
@@ -270,7 +278,7 @@ fn job_entry(due_ms: u64, record: schedule::Record) -> wire::Entry {
         properties: record.properties,
     };
     wire::Entry {
-        message: record.message,
+        message: record.message.map(portable),
         job: Some(job),
         ..wire::Entry::default()
     }

@@ -234,7 +234,8 @@ impl Broker {
         };
         let mut places =
             (self.staging.blocking(target).into_iter()).chain([own, store, Place::Disk]);
-        let full = places.find(|place| self.is_full(*place))?;
+        let full = places.find(|place| self.is_full(*place));
+        let full = full.or_else(|| self.space_limits(target).find(|it| self.is_full(*it)))?;
         Some(self.why_full(full))
     }
 

@@ -1,6 +1,6 @@
 //! The bounds on what a held connection may add to a full destination, so that its acknowledgements can be read.
 
-use super::Bound;
+use super::bound::Bound;
 use crate::api::command::{AcknowledgeMode, Command};
 use crate::limits::Limits;
 use crate::state::connection::{Connection, Source, Subscription};

@@ -17,7 +17,7 @@ use crate::api::jms::Purpose;
 use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::state::connection::behavior::PendingResults;
-use crate::state::connection::flow::{Delayed, Place, Turn, Waiting};
+use crate::state::connection::flow::{Delayed, Place, SpaceLimit, Turn, Waiting};
 use crate::state::connection::{Connection, Source};
 use crate::state::outbox::Safe;
 use crate::state::transaction::Target;
@@ -125,23 +125,40 @@ impl Broker {
 
     /// Whether this or another producer may depend on an acknowledgement.
     fn frees_space(&self, key: Key<Connection>, line: &Waiting, acknowledge: &Acknowledge) -> bool {
+        let place = line.turn.0;
         !matches!(
-            line.turn.0,
-            Place::Queue(_) | Place::Topic(_) | Place::Spill(_)
+            place,
+            Place::Queue(_)
+                | Place::Topic(_)
+                | Place::Spill(_)
+                | Place::Space(..)
+                | Place::Budget(..)
         ) || self
             .source_of_job(key, acknowledge)
-            .is_some_and(|it| self.blocks_producers(it))
+            .is_some_and(|it| self.blocks_producers(it, place))
     }
 
-    /// Whether a destination has reached one of its own limits.
-    fn blocks_producers(&self, target: Target) -> bool {
-        match target {
-            Target::Queue(queue) => self.is_full(Place::Queue(queue)),
+    /// Whether a destination has reached one of its own limits, or holds messages that may be charged to `place`.
+    fn blocks_producers(&self, target: Target, place: Place) -> bool {
+        let is_full = match target {
+            Target::Queue(queue) => {
+                let has_charges = matches!(
+                    place,
+                    Place::Space(_, SpaceLimit::Allowance) | Place::Budget(..)
+                );
+                self.is_full(Place::Queue(queue))
+                    || has_charges && self.feeds[queue].charged_bytes() > 0
+            }
             Target::Topic(topic) => {
                 let places = [Place::Topic, Place::Spill, Place::SpillSpace];
                 places.into_iter().any(|place| self.is_full(place(topic)))
             }
-        }
+        };
+        let allowance = Place::Space(target, SpaceLimit::Allowance);
+        is_full
+            || self
+                .space_limits(target)
+                .any(|it| it != allowance && self.is_full(it))
     }
 
     /// Runs a line without the limits that block it.
@@ -243,7 +260,7 @@ impl Broker {
         let mut sources =
             consumers.flat_map(|it| self.clients.subscriptions[*it].acknowledged_sources());
         sources.any(|source| match (source, self.target_of(source)) {
-            (_, Some(target)) if self.blocks_producers(target) => true,
+            (_, Some(target)) if self.blocks_producers(target, place) => true,
             (Source::Feed(feed), Some(Target::Queue(_))) => {
                 is_shared && self.feeds[feed].depth() > 0
             }

@@ -180,7 +180,7 @@ impl Broker {
                     }
                 }
             }
-            ErrandKind::Remove(job) => self.remove_job(&mut errand, job, &pairs),
+            ErrandKind::Remove(job) => locate_job(&mut errand, job, &pairs),
             ErrandKind::RemoveChecked => {
                 let (job, found) = (errand.from.job, !pairs.is_empty());
                 self.remove_jobs(&mut errand, pairs);
@@ -266,38 +266,17 @@ impl Broker {
         Ok(is_unfinished)
     }
 
-    /// True if the job has to be read first.
-    fn remove_job(&mut self, errand: &mut Errand, job: u64, pairs: &[(Bytes, Bytes)]) -> bool {
-        let Some((_, value)) = pairs.first() else {
-            return false;
-        };
-        let found = Job::parse(value).expect("a job is stored whole");
-        let due_ms = found.due_ms;
-        if errand.rights.is_some() {
-            errand.kind = ErrandKind::RemoveChecked;
-            errand.from = Place { due_ms, job };
-            errand.jobs_end = u64::MAX;
-            return true;
-        }
-        self.discard_job(errand, Place { due_ms, job }, found.bytes);
-        false
-    }
-
     /// Removes the jobs whose destinations the client may write to.
     fn remove_jobs(&mut self, errand: &mut Errand, pairs: Vec<(Bytes, Bytes)>) {
         for (place, bytes, record) in read(pairs) {
             errand.from = after(place);
             if place.job < errand.jobs_end && is_allowed(errand, Right::Write, &record) {
-                self.discard_job(errand, place, bytes);
+                let removal = Removal::new(DiscardReason::ScheduleRemoved);
+                self.record_removal(removal, 1, None, &job_id(place.job));
+                self.take_job(place, bytes, &record);
+                errand.count += 1;
             }
         }
-    }
-
-    fn discard_job(&mut self, errand: &mut Errand, place: Place, bytes: u64) {
-        let removal = Removal::new(DiscardReason::ScheduleRemoved);
-        self.record_removal(removal, 1, None, &job_id(place.job));
-        self.take_job(place, bytes);
-        errand.count += 1;
     }
 
     /// Sends a copy of a job to the requester. Returns the limit that prevents it, if any.
@@ -314,6 +293,7 @@ impl Broker {
         plan.retain(|(name, _)| typed.get(name).is_none());
         message.properties = joined(&message.properties, &record.properties);
         message.id.clear();
+        message.account = 0;
         message.persistent = false;
         message.expires_ms = 0;
         let origin = std::mem::replace(&mut message.destination, reply_to.to_owned());
@@ -333,6 +313,18 @@ impl Broker {
         }
         Ok(limit)
     }
+}
+
+/// Points an errand at the job that it removes. True if the job exists, and has to be read next.
+fn locate_job(errand: &mut Errand, job: u64, pairs: &[(Bytes, Bytes)]) -> bool {
+    let Some((_, value)) = pairs.first() else {
+        return false;
+    };
+    let due_ms = Job::parse(value).expect("a job is stored whole").due_ms;
+    errand.kind = ErrandKind::RemoveChecked;
+    errand.from = Place { due_ms, job };
+    errand.jobs_end = u64::MAX;
+    true
 }
 
 fn last_batch(everything: Safe) -> u64 {

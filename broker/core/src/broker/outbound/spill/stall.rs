@@ -7,7 +7,6 @@ use crate::api::command::AcknowledgeMode;
 use crate::api::effect::Effect;
 use crate::broker::Broker;
 use crate::policy::pending_max::PendingMax;
-use crate::state::connection::flow::Place;
 use crate::state::connection::{Source, Subscription};
 use crate::state::entry::{cost, stored_cost};
 use crate::state::queue::feed::Feed;
@@ -132,12 +131,6 @@ impl Broker {
             activity.observe(feed.dequeued, elapsed_ms);
             feed.bytes() >= share
         });
-        // Other destinations, or the disk, may have freed space.
-        let places = self.flow.waiting().map(|((place, _), _)| place);
-        let places = places.filter(|place| matches!(place, Place::SpillSpace(_)));
-        for place in places.collect::<Vec<_>>() {
-            self.flow.free(place);
-        }
     }
 
     /// The time since the last check, without pauses of the broker or its log and without jumps of the clock.

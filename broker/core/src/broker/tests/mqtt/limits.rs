@@ -1,6 +1,7 @@
 //! Full queues, and the bounds on filters and wills.
 
 use super::*;
+use crate::broker::tests::space::{budget, small_store};
 
 /// The queue of B's session holds one message, and is full.
 fn full() -> Harness {
@@ -124,4 +125,58 @@ fn evicting_topics_with_long_names_loses_no_message() {
     let all = harness.broker.destinations();
     assert_eq!(all.iter().filter(|it| it.name.len() > 1_024).count(), 256);
     assert_eq!(harness.texts().len(), 260);
+}
+
+fn reading(topic: &str, qos: u32) -> Message {
+    publication(topic, &"x".repeat(10_000), qos)
+}
+
+#[test]
+fn abandoned_sessions_block_only_the_publishers_of_their_topics() {
+    let mut harness = started(small_store());
+    for topic in ["a", "b", "c", "d", "e", "f"] {
+        harness.open(B, topic, persistent());
+        harness.listen(B, topic, at(1));
+        harness.leave(B);
+        let (_, limit) = harness.fill(&reading(topic, 1), None);
+        assert!(limit.contains(&format!("Session.{topic}")), "{limit}");
+    }
+    assert!(harness.accepts("q"));
+}
+
+#[test]
+fn the_copies_of_a_clean_session_stop_at_the_limit_for_non_persistent_messages() {
+    let mut harness = started(Limits {
+        compatibility: crate::Compatibility::ActiveMq,
+        temp_bytes_max: 100_000,
+        volatile_queue_bytes_max: 50_000,
+        ..small_store()
+    });
+    harness.open(B, "b", CLEAN);
+    harness.listen(B, "t", at(1));
+    let (_, limit) = harness.fill(&reading("t", 1), None);
+    assert!(limit.contains("temp_bytes_max"), "{limit}");
+    assert!(harness.broker.stored_bytes() < 120_000 && harness.accepts("q"));
+    let limits = harness.broker.totals().filled_limits;
+    assert!(
+        limits[0].key == "temp_bytes_max" && limits[0].largest[0].destination.contains("Session.b")
+    );
+}
+
+#[test]
+fn a_session_s_copies_count_towards_the_budget_of_their_topic() {
+    let mut harness = started(Limits {
+        policies: budget(100_000, &Settings::default()),
+        ..Limits::default()
+    });
+    harness.open(B, "b", persistent());
+    harness.listen(B, "team.>", at(1));
+    harness.leave(B);
+    harness.publish(A, reading("team.a", 1));
+    let (_, limit) = harness.fill(&reading("team.b", 1), None);
+    assert!(limit.contains("total_bytes_max"), "{limit}");
+    harness.fail_over(0);
+    assert_eq!(harness.budget_used(), harness.broker.stored_bytes());
+    harness.open(B, "b", persistent());
+    assert_eq!((harness.take_all().len(), harness.budget_used()), (10, 0));
 }

@@ -28,11 +28,14 @@ impl Broker {
             if let Err(limit) = self.check_schedule_capacity(1, bytes) {
                 return Ok((index, Some(limit)));
             }
-            if self.is_full(Place::Disk) {
-                return Ok((index, Some(self.why_full(Place::Disk))));
+            if let Some(place) = [Place::Store, Place::Disk]
+                .into_iter()
+                .find(|it| self.is_full(*it))
+            {
+                return Ok((index, Some(self.why_full(place))));
             }
             let message = self.with_body(arrival.message, arrival.upload);
-            self.put_off(message, plan);
+            self.put_off(None, message, plan);
         }
         Ok((plans.len(), None))
     }
