@@ -79,12 +79,12 @@ def test_a_queue_shows_the_size_at_which_it_refuses_sends(api):
     answers = [attempt(api.node, "sam", "write", "/queue/open.full", "x" * (MIB // 2)) for _ in range(7)]
     assert [answer.split()[0] for answer in answers] == ["RECEIPT"] * 6 + ["ERROR"]
     _, limits, _ = describe(api, "queue", "open.full")
-    assert limits["queue_bytes_max"] == (3 * MIB, "three quarters of store_bytes_max")
+    assert limits["queue_bytes_max"] == (3 * MIB, "three times the free space of the store")
     assert limits["store_bytes_max"] == (4 * MIB, "the master's configuration")
     page = api.node.get("/admin/queue?name=open.full").text
     assert "of 3.0 MiB" in page
     assert "Reached" in page
-    assert "three quarters of store_bytes_max" in api.node.command("queue", "show", "open.full").stdout
+    assert "three times the free space of the store" in api.node.command("queue", "show", "open.full").stdout
     api("DELETE", "/queues/{name}", "open.full")
     assert describe(api, "queue", "open.large")[0]["bytes_max"] == 4 * MIB
 

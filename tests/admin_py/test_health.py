@@ -169,7 +169,7 @@ def test_a_replica_reports_the_masters_dead_letters(cluster, roles):
 
 
 def test_a_full_store_and_its_blocked_producer_are_problems(start_broker):
-    node = start_broker('store_bytes_max = "1MiB"')
+    node = start_broker('store_bytes_max = "1MiB"\n[[policy]]\nqueue = ">"\nqueue_bytes_max = "1MiB"\n')
     assert problems(node) == {}
     client = Client(node.address("stomp"))
     for number in range(40):
@@ -178,6 +178,22 @@ def test_a_full_store_and_its_blocked_producer_are_problems(start_broker):
         "both show", lambda: (found := problems(node)).keys() == {"store_near_limit", "producers_blocked"} and found
     )
     assert "store_bytes_max" in found["producers_blocked"]["remedy"]
+    assert all(f"KiB in /queue/full.{number}" in found["store_near_limit"]["summary"] for number in range(2))
+    client.close()
+
+
+def test_a_full_budget_is_shown_with_the_destinations_that_fill_it(start_broker):
+    node = start_broker('[[policy]]\nqueue = "team.>"\ntopic = "team.>"\ntotal_bytes_max = "100KiB"\n')
+    client = Client(node.address("stomp"))
+    client.connection.send("/queue/team.expired", "x" * 70_000, headers={"persistent": "true", "expires": "1"})
+    client.connection.send("/queue/team.unread", "x" * 40_000, headers={"persistent": "true"})
+    client.connection.send("/topic/team.news", "x")
+    found = until("the producer is blocked", lambda: "producers_blocked" in (found := problems(node)) and found)
+    assert "total_bytes_max" in found["producers_blocked"]["remedy"]
+    for text in found["store_near_limit"]["summary"], node.command("queue", "show", "team.unread").stdout:
+        assert "queue team.> and topic team.>" in text
+        assert "KiB in dead letters and scheduled messages of /queue/team.expired" in text
+        assert "KiB in /queue/team.unread" in text
     client.close()
 
 

@@ -378,8 +378,7 @@ fn what_is_not_persistent_may_have_a_part_of_the_store() {
     let mut harness = Harness::connected(Limits {
         volatile_queue_bytes_max: 600,
         temp_bytes_max: 500,
-        store_bytes_max: 1_500,
-        ..Limits::default()
+        ..full_at(1_500)
     });
     let light = [(); 5].map(|()| harness.send_with(A, volatile("light", "x"), |_| {}));
     let heavy = [(); 5].map(|()| harness.send(B, "heavy", "x"));

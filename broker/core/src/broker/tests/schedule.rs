@@ -328,7 +328,7 @@ fn a_full_queue_gets_it_later() {
 #[test]
 fn room_is_made_for_it_in_a_full_store() {
     let mut harness = Harness::connected(Limits {
-        store_bytes_max: 500,
+        store_bytes_max: 800,
         ..Limits::default()
     });
     harness.connect_durable("/topic/t");
