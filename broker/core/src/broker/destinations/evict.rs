@@ -12,6 +12,7 @@ use crate::state::topic::Topic;
 use crate::state::transaction::Target;
 use crate::util::names::long_bytes;
 use crate::util::slab::Key;
+use crate::util::work;
 
 /// A retained message does not need its topic, which takes several times its memory. Of the unused topics
 /// that began with a retained message, only this many of the newest are kept.
@@ -123,6 +124,7 @@ impl Broker {
     }
 
     fn is_candidate(&self, target: Target) -> bool {
+        work::charge(work::SCAN);
         self.is_evictable(target)
             && !self.eviction.victims.contains(&target)
             && !self.eviction.named.contains(&target)

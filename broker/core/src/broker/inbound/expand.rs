@@ -18,6 +18,7 @@ use crate::state::queue::feed::Feed;
 use crate::state::topic::Topic;
 use crate::state::transaction::Target;
 use crate::util::slab::Key;
+use crate::util::work;
 
 /// The longest chain of destinations that pass a message on.
 const HOPS_MAX: usize = 32;
@@ -81,6 +82,7 @@ impl Broker {
             self.visit(named, hop, &mut expansion)?;
             recipients.append(&mut expansion.recipients);
         }
+        work::charge(recipients.len() as u64 * 4 * work::SCAN);
         let Some((&target, others)) = recipients.split_first() else {
             return Ok(None);
         };

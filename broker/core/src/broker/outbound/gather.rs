@@ -12,6 +12,7 @@ use crate::state::connection::Subscription;
 use crate::state::connection::pacing::Supply;
 use crate::state::queue::feed::{Feed, Owner};
 use crate::util::slab::Key;
+use crate::util::work::{self, WorkBudget};
 
 /// The records that one batch rewrites only to lower their watermarks.
 pub(in crate::broker) const LOWERED_MAX: usize = 10_000;
@@ -44,11 +45,12 @@ impl Spreading {
         }
     }
 
-    fn take_ended(&mut self, now_ms: u64) -> Vec<Key<Feed>> {
+    fn ended(&self, now_ms: u64) -> Vec<Key<Feed>> {
         let ended = self
             .ends_ms
-            .extract_if(.., |_, end_ms| is_due(*end_ms, SPREADING_MS, now_ms));
-        ended.map(|(key, _)| key).collect()
+            .iter()
+            .filter(|(_, end_ms)| is_due(**end_ms, SPREADING_MS, now_ms));
+        ended.map(|(key, _)| *key).collect()
     }
 }
 
@@ -97,6 +99,7 @@ impl Broker {
         self.dispatcher.drains.append(&mut feed.drains);
         let consumers: Vec<Key<Subscription>> = feed.consumers.iter().copied().collect();
         for consumer in consumers {
+            work::charge(work::SCAN);
             self.refill(consumer, effects);
         }
     }
@@ -109,7 +112,13 @@ impl Broker {
     }
 
     pub(in crate::broker) fn end_spreading(&mut self, effects: &mut Vec<Effect>) {
-        for key in self.dispatcher.spreading.take_ended(self.now_ms) {
+        let budget = WorkBudget::of(3 * work::STEP);
+        for key in self.dispatcher.spreading.ended(self.now_ms) {
+            if budget.is_used_up() {
+                // The next tick continues.
+                break;
+            }
+            self.dispatcher.spreading.ends_ms.remove(&key);
             self.serve_evenly(key, effects);
         }
     }

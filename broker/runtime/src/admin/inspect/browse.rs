@@ -5,7 +5,7 @@ use prost::Message as _;
 use replicamq_core::admin::{MessagePage, QueuedMessage, Request, Response, arrival_ms};
 use replicamq_core::{
     Address, BodyKind, CHUNK_BYTES, MessageView, PrimitiveList, PrimitiveMap, Redelivery, Selector,
-    StringNumbers, body_id, dead_letter_keys,
+    StringNumbers, WorkBudget, body_id, dead_letter_keys,
 };
 use replicamq_proto::admin::v1 as wire;
 use replicamq_proto::store::v1::Message;
@@ -27,6 +27,9 @@ const ENTRIES_MAX: usize = 10_000;
 /// The most that one call reads of a queue.
 pub(super) const SCAN_MESSAGES_MAX: usize = 10_000;
 pub(super) const SCAN_BYTES_MAX: usize = 32 << 20;
+
+/// A page of evaluations with this much work each takes a few milliseconds.
+const QUICK_SELECTOR_WORK: u64 = 3_000;
 
 /// The kind of object that a [`Scan`] reads.
 pub(super) enum Scanned {
@@ -163,10 +166,10 @@ impl AdminHandle {
             let Some(page) = scan.page(wanted).await? else {
                 break;
             };
-            for queued in page
-                .iter()
-                .filter(|one| is_selected(selector.as_ref(), one))
-            {
+            for queued in &page {
+                if !is_selected(selector.as_ref(), queued).await {
+                    continue;
+                }
                 if messages.len() >= limit || bytes >= RESPONSE_BYTES_MAX {
                     scan.stop_at(queued);
                     break 'scan;
@@ -222,12 +225,18 @@ impl AdminHandle {
     }
 }
 
-pub(super) fn is_selected(selector: Option<&Selector>, queued: &QueuedMessage) -> bool {
+/// Yields after a slow evaluation, because a page has many and the node loop may share this thread.
+pub(super) async fn is_selected(selector: Option<&Selector>, queued: &QueuedMessage) -> bool {
     let redelivery = Redelivery {
         redelivered: queued.redeliveries > 0,
         redeliveries: queued.redeliveries,
     };
-    selector.is_none_or(|selector| selector.matches_message(&queued.message, redelivery))
+    let budget = WorkBudget::of(QUICK_SELECTOR_WORK);
+    let is_selected = selector.is_none_or(|it| it.matches_message(&queued.message, redelivery));
+    if budget.is_used_up() {
+        tokio::task::yield_now().await;
+    }
+    is_selected
 }
 
 /// Writes the address of one queue or topic as `/queue/NAME` or `/topic/NAME`, and leaves others as they are.

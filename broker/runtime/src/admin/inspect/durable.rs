@@ -155,8 +155,11 @@ impl AdminHandle {
         let deadline = clock::now() + STEP_TIME;
         loop {
             let mut page = backlog.page(self).await?;
-            page.messages
-                .retain(|one| is_selected(selector.as_ref(), one));
+            for one in std::mem::take(&mut page.messages) {
+                if is_selected(selector.as_ref(), &one).await {
+                    page.messages.push(one);
+                }
+            }
             let matching = page.messages.len() as u64;
             let in_flight = page.messages.iter().filter(|one| one.is_in_flight).count() as u64;
             let count = if request.dry_run {

@@ -122,7 +122,7 @@ impl AdminHandle {
                 continue;
             }
             for found in page.entries.iter().rev() {
-                if filter.matches(found) {
+                if filter.matches(found).await {
                     let entry = copy::finished(found);
                     bytes += prost::Message::encoded_len(&entry);
                     response.entries.push(entry);

@@ -59,7 +59,7 @@ impl AdminHandle {
                 bytes += message.bytes;
                 if !self.caller.sees_address(&job.destination)
                     || !is_found(&[&job.id, &job.destination])
-                    || !is_selected(selector.as_ref(), &message)
+                    || !is_selected(selector.as_ref(), &message).await
                 {
                     continue;
                 }

@@ -20,10 +20,14 @@ use crate::state::connection::flow::Place;
 use crate::state::discard::DiscardReason;
 use crate::state::outbox::Safe;
 use crate::state::transaction::{Copied, Prepared, Staged, Target};
+use crate::util::work;
 
 /// The bytes that a copy adds to a batch beyond its message and its destination's name: its key, its
 /// reference to a shared body, and the rest of the destination's record.
 const COPY_BYTES: usize = 128;
+
+/// More copies than this are staged whatever their size, because one step would take too long to make them.
+const UNSTAGED_COPIES_MAX: usize = 20_000;
 
 /// Beyond this many releases, a fan-out blocks all sends instead of keeping its recipients in memory.
 const TRACKED_RELEASES_MAX: usize = 8;
@@ -67,7 +71,9 @@ impl Broker {
         }
         let each = message.encoded_len();
         let bytes: usize = route.recipients().map(|it| self.copy_bytes(it, each)).sum();
-        bytes > self.limits.fan_out_bytes || self.staging.is_fanning_out(route.target)
+        bytes > self.limits.fan_out_bytes
+            || route.copies() > UNSTAGED_COPIES_MAX
+            || self.staging.is_fanning_out(route.target)
     }
 
     fn copy_bytes(&self, target: Target, message_bytes: usize) -> usize {
@@ -94,6 +100,7 @@ impl Broker {
         difference: Message,
         template: &Message,
     ) -> Copied {
+        work::charge(2 * work::VISIT);
         let mut message = Message {
             timestamp_ms: difference.timestamp_ms,
             expires_ms: difference.expires_ms,

@@ -123,8 +123,13 @@ async fn change_page(
         }
         (Change::Erase, _) => false,
     };
-    let matching = read.entries.iter().filter(|it| filter.matches(it));
-    let (skipped, chosen): (Vec<_>, Vec<_>) = matching.partition(is_skipped);
+    let mut matching = Vec::new();
+    for found in &read.entries {
+        if filter.matches(found).await {
+            matching.push(found);
+        }
+    }
+    let (skipped, chosen): (Vec<_>, Vec<_>) = matching.into_iter().partition(is_skipped);
     let positions: Vec<u64> = chosen.iter().map(|it| it.position).collect();
     let changed = if dry_run || positions.is_empty() {
         Page {

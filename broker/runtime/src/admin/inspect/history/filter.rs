@@ -119,7 +119,7 @@ impl Filter {
             && !segments.any(|(_, it)| !it.has_removals() && it.first_ms < self.given.since_ms)
     }
 
-    pub(super) fn matches(&self, found: &Located) -> bool {
+    pub(super) async fn matches(&self, found: &Located) -> bool {
         let (ending, wanted) = (&found.entry.ending, &self.given.subscription);
         self.period().contains(&ending.time_ms)
             && (self.outcomes.contains(&&*ending.outcome)
@@ -128,6 +128,7 @@ impl Filter {
             && (wanted.is_empty()
                 || *wanted == ending.subscription
                 || *wanted == subscription(&ending.client_id, &ending.subscription))
-            && (self.selector.is_none() || is_selected(self.selector.as_ref(), &queued(found)))
+            && (self.selector.is_none()
+                || is_selected(self.selector.as_ref(), &queued(found)).await)
     }
 }
