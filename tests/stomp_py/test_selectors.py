@@ -72,3 +72,15 @@ def test_a_selector_with_a_fault_is_refused_with_its_place(client, queue):
     one.connection.subscribe(queue, id="1", ack="auto", headers={"selector": "price >"})
     error = one.expect_error()
     assert "column 8" in error and "price >" in error, error
+
+
+def test_pipelined_sends_to_a_slow_generated_selector_keep_their_order(client, topic):
+    selector = "note LIKE '%wanted%'"
+    for number in range(3_000):
+        selector = f"(note LIKE '%c{number}%' OR {selector})"
+    consumer, producer = client(), client()
+    consumer.subscribe(",".join(f"{topic}.{number}" for number in range(150)), selector=selector)
+    for number in range(150):
+        producer.connection.send(f"{topic}.{number}", b"%d" % number, headers={"note": "wanted"})
+    producer.connection.disconnect(receipt="bye")
+    assert consumer.bodies(150) == [b"%d" % number for number in range(150)]

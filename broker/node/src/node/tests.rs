@@ -318,3 +318,39 @@ fn sent(effects: &[Effect]) -> Vec<&Effect> {
     };
     effects.iter().filter(is_sent).collect()
 }
+
+#[test]
+fn only_a_few_reads_are_at_the_store_at_a_time() {
+    let mut master = Master::open();
+    master.step(connect());
+    master.step(send(2, 1));
+    master.node.seal(at(master.now_ms), &mut Vec::new());
+    let (appended, ..) = master.node.quorum().positions();
+    let durable = appended;
+    master.quorum(QuorumEvent::Logged { appended, durable });
+    master.echo();
+    let mut effects = Vec::new();
+    for number in 0..6 {
+        let browse = replicamq_core::Subscribe {
+            browse: true,
+            credit: 1,
+            ..replicamq_core::Subscribe::plain(replicamq_core::SubscriptionId(number), "q")
+        };
+        effects.extend(master.step(Event::Command {
+            connection: ConnectionId(7),
+            command: Command::Subscribe(Box::new(browse)),
+        }));
+    }
+    let reads = |all: &[Effect]| {
+        all.iter()
+            .filter(|it| matches!(it, Effect::Load(_)))
+            .count()
+    };
+    assert_eq!(reads(&effects), 4);
+    let next = master.step(Event::Loaded {
+        token: load(&effects),
+        pairs: Vec::new(),
+        more: false,
+    });
+    assert_eq!(reads(&next), 1);
+}
