@@ -21,6 +21,9 @@ use crate::util::work;
 /// A connection or consumer with at most this many destinations and consumers closes in one step.
 const CLOSED_AT_ONCE_MAX: usize = 1_000;
 
+/// With more destinations than this, the search for those that match a wildcard can take longer than a step.
+const SEARCHED_QUICKLY_MAX: usize = 10_000;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::broker) enum TaskOwner {
     Connection(Key<Connection>),
@@ -142,6 +145,14 @@ impl Broker {
             Command::Disconnect | Command::Lost | Command::Unsubscribe { .. }
         );
         (closes || self.has_deferred()) && self.prepare_for((id, command), now_ms, effects)
+    }
+
+    /// Whether a command may take a long step that cannot be divided, so that others should go first.
+    #[inline]
+    pub fn is_slow(&self, command: &Command) -> bool {
+        matches!(command, Command::Subscribe(subscribe)
+            if self.queues_by_name.len() + self.topics_by_name.len() > SEARCHED_QUICKLY_MAX
+                && subscribe.destination.contains(['*', '>']))
     }
 
     fn prepare_for(

@@ -7,6 +7,9 @@ use std::collections::{BTreeMap, VecDeque};
 use replicamq_core::{Command, ConnectionId};
 use tokio::sync::OwnedSemaphorePermit;
 
+/// Turns that took this long are followed by a pause.
+const LONG_MS: u64 = 3;
+
 /// What happens once the commands of an input have run.
 #[derive(Debug)]
 pub(super) enum Then {
@@ -26,11 +29,25 @@ pub(super) type Batch = (Vec<Command>, Then);
 pub(super) struct Postponed {
     queues: BTreeMap<ConnectionId, VecDeque<Batch>>,
     turns: VecDeque<ConnectionId>,
+    /// No turn begins before this time.
+    resumes_ms: u64,
 }
 
 impl Postponed {
     pub(super) fn len(&self) -> usize {
         self.turns.len()
+    }
+
+    /// After long turns, pauses for as long again. Another client's request needs several turns of the node loop, and
+    /// would otherwise wait for a long command in each.
+    pub(super) fn note_turns(&mut self, began_ms: u64, now_ms: u64) {
+        if now_ms >= began_ms + LONG_MS {
+            self.resumes_ms = 2 * now_ms - began_ms;
+        }
+    }
+
+    pub(super) fn is_paused(&self, now_ms: u64) -> bool {
+        now_ms < self.resumes_ms
     }
 
     pub(super) fn contains(&self, connection: ConnectionId) -> bool {

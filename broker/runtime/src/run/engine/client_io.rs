@@ -61,20 +61,27 @@ impl Engine {
             let queue = self.clients.postponed.queue(connection);
             queue.push_back((commands.collect(), then));
         } else {
-            self.run_commands(connection, (commands, then), WorkBudget::default(), now);
+            self.run_commands(
+                (connection, false),
+                (commands, then),
+                WorkBudget::default(),
+                now,
+            );
         }
     }
 
     /// Runs commands until the budget is used up or one has to wait, and then postpones the connection.
     fn run_commands(
         &mut self,
-        connection: ConnectionId,
+        (connection, has_waited): (ConnectionId, bool),
         (mut commands, then): (impl Iterator<Item = Command>, Then),
         budget: WorkBudget,
         now: Now,
     ) {
         while let Some(command) = commands.next() {
-            if budget.is_used_up()
+            let is_slow = !has_waited && self.node.broker().is_some_and(|it| it.is_slow(&command));
+            if is_slow
+                || budget.is_used_up()
                 || self
                     .node
                     .postpones((connection, &command), now, &mut self.effects)
@@ -121,13 +128,25 @@ impl Engine {
                 None => break,
             }
         }
-        let budget = WorkBudget::default();
+        if waiting > 0 {
+            self.give_turns(waiting);
+        }
+    }
+
+    fn give_turns(&mut self, waiting: usize) {
+        let (budget, began_ms) = (WorkBudget::default(), clock::monotonic_ms());
+        if self.clients.postponed.is_paused(began_ms) {
+            return;
+        }
         for _ in 0..waiting {
             self.continue_postponed(budget);
             if budget.is_used_up() || self.slice.is_used_up() {
                 break;
             }
         }
+        self.clients
+            .postponed
+            .note_turns(began_ms, clock::monotonic_ms());
     }
 
     fn continue_postponed(&mut self, budget: WorkBudget) {
@@ -143,7 +162,12 @@ impl Engine {
                     .queue(connection)
                     .push_back((commands, then));
             } else {
-                self.run_commands(connection, (commands.into_iter(), then), budget, now);
+                self.run_commands(
+                    (connection, true),
+                    (commands.into_iter(), then),
+                    budget,
+                    now,
+                );
             }
         }
     }
