@@ -29,6 +29,7 @@ use crate::state::queue::backlog::Loaded;
 use crate::state::queue::feed::{Feed, Owner};
 use crate::state::transaction::{Prepared, Target};
 use crate::util::slab::Key;
+use crate::util::work::WorkBudget;
 
 /// Operations at a time.
 const OPERATIONS_MAX: usize = 16;
@@ -306,9 +307,10 @@ impl Broker {
             && operation.messages_max == u64::MAX
             && !operation.dry_run
             && self.is_recorded(key, RemovalReason::Purged);
+        let budget = WorkBudget::default();
         for entry in page {
-            if self.is_batch_full() {
-                // One message may become many.
+            if self.is_batch_full() || budget.is_used_up() {
+                // One message may become many, and a selector may be slow.
                 (progress.from, progress.is_done) = (entry.sequence, false);
                 break;
             }

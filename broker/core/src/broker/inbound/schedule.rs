@@ -25,6 +25,7 @@ use crate::state::outbox::Safe;
 use crate::state::reached;
 use crate::state::space::ledger::Holder;
 use crate::state::transaction::{Plan, Prepared, Target};
+use crate::util::work::WorkBudget;
 
 mod errand;
 mod job;
@@ -325,8 +326,8 @@ impl Broker {
         let is_scan = reading == Reading::Due;
         let mut jobs = read(pairs);
         let mut delivered = BTreeMap::new();
-        let mut end = None;
-        while !self.is_batch_full()
+        let (mut end, budget) = (None, WorkBudget::default());
+        while !(self.is_batch_full() || budget.is_used_up())
             && let Some((place, bytes, record)) = jobs.next()
         {
             end = Some(errand::after(place));

@@ -25,6 +25,7 @@ use crate::state::entry::{Entry, Held, stored_cost};
 use crate::state::queue::backlog::{Loaded, never_if_0};
 use crate::state::queue::feed::{Feed, Owner};
 use crate::util::slab::Key;
+use crate::util::work::WorkBudget;
 
 /// A subscription's sweep waits for a live message that expires within this time.
 const SOON_MS: u64 = 60_000;
@@ -330,7 +331,12 @@ impl Broker {
         let mut sweep = self.sweeps.current.take().expect("it has just read");
         let (key, mut expired) = (sweep.feed, Vec::new());
         self.outbox.touch_feed(key, &mut self.feeds[key]);
+        let budget = WorkBudget::default();
         for (sequence, encoded_bytes, message) in loaded {
+            if budget.is_used_up() {
+                sweep.cursor = sequence;
+                break;
+            }
             let retained = Retained {
                 sequence,
                 message: &message,

@@ -261,3 +261,23 @@ fn a_long_selector_meets_messages_in_memory_in_steps() {
     harness.run();
     assert_eq!(harness.bodies(), ["5", "6", "297", "298"]);
 }
+
+#[test]
+fn a_purge_with_a_long_selector_takes_several_steps() {
+    let mut harness = Harness::connected(Limits::default());
+    send_notes(&mut harness, "q", 200);
+    let mut operation = crate::Operation {
+        selector: long_selector("note IN ('n0', 'n77', 'n199')"),
+        ..super::operate::operation(crate::Action::Delete)
+    };
+    loop {
+        let token = harness.operate(&operation);
+        harness.run();
+        let progress = harness.operated[&token].clone().unwrap();
+        if progress.is_done {
+            break;
+        }
+        (operation.from, operation.to) = (progress.from, progress.to);
+    }
+    assert_eq!(harness.depth("q"), 197);
+}

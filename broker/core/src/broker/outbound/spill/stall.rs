@@ -26,7 +26,7 @@ const COMMIT_GRACE_MS: u64 = 2_000;
 const BURST_MS: u64 = 5_000;
 
 /// The messages that one periodic check drops, over all subscribers.
-const DROPS_MAX: usize = 50_000;
+const DROPS_MAX: usize = 25_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Watch {
