@@ -74,6 +74,8 @@ pub struct Limits {
     pub staging_bytes: usize,
     /// A message whose copies take more than this in one batch is copied over several.
     pub fan_out_bytes: usize,
+    /// A send that matches more MQTT subscriptions lists its recipients in several steps, and is staged.
+    pub fan_out_subscriptions: usize,
     /// By how much incomplete large bodies and staged sends may exceed `store_bytes_max`.
     pub overdraft_bytes_max: u64,
     /// Acknowledgements in one transaction, and sends that are not staged.
@@ -211,6 +213,7 @@ impl Default for Limits {
             transaction_sent_bytes_max: 1 << 30,
             staging_bytes: 4 << 20,
             fan_out_bytes: 16 << 20,
+            fan_out_subscriptions: 4_000,
             overdraft_bytes_max: 256 << 20,
             transaction_operations_max: 131_072,
             transaction_bytes_max: TRANSACTION_BYTES_MAX,

@@ -9,6 +9,7 @@ pub(crate) mod letters;
 pub(crate) mod pending_max;
 pub(crate) mod permission;
 pub mod quota;
+mod sharing;
 pub(crate) mod slow_consumer;
 mod stopped_consumer;
 pub(crate) mod virtual_topic;
@@ -368,6 +369,7 @@ pub struct Policies {
     temporary_rules: Vec<Rule>,
     usual: Arc<Policy>,
     permissions: Permissions,
+    recent: sharing::Recent,
 }
 
 impl Policies {

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use replicamq_core::admin::StoredDefinitions;
-use replicamq_core::{BootError, Broker, Limits, LoadRequest};
+use replicamq_core::{BootError, Broker, Limits, LoadRequest, Permissions, Policies};
 
 const PAGE_PAIRS_MAX: usize = 10_000;
 
@@ -15,6 +15,8 @@ const PAGE_BYTES_MAX: usize = 512 << 10;
 pub(crate) struct Boot {
     ranges: Vec<(Bytes, Bytes)>,
     broker: replicamq_core::Boot,
+    /// The rules with which the broker is being built, once that has begun.
+    rules: Option<(Policies, Permissions)>,
 }
 
 pub(crate) enum Step {
@@ -30,6 +32,7 @@ impl Boot {
         Self {
             ranges,
             broker: replicamq_core::Boot::new(limits),
+            rules: None,
         }
     }
 
@@ -52,6 +55,9 @@ impl Boot {
         pairs: Vec<(Bytes, Bytes)>,
         more: bool,
     ) -> Result<Step, BootError> {
+        if self.rules.is_some() {
+            return Ok(Step::Done);
+        }
         let next = pairs.last().map(|(key, _)| after(key));
         self.broker.add(pairs)?;
         match (more, next) {
@@ -67,14 +73,43 @@ impl Boot {
         Ok(self.next())
     }
 
-    /// `None` until everything was read.
+    /// `None` until everything was read, and again while the broker is being built.
     pub(crate) fn definitions(&self) -> Option<&StoredDefinitions> {
-        self.broker.definitions().filter(|_| self.ranges.is_empty())
+        self.broker
+            .definitions()
+            .filter(|_| self.ranges.is_empty() && self.rules.is_none())
     }
 
-    /// `limits` has the policies and rules that were set while the store was read.
-    pub(crate) fn finish(mut self, epoch: u64, limits: Limits) -> Result<Broker, BootError> {
-        self.broker.set_limits(limits);
+    /// Builds a part of the broker, once everything was read. Unless that was the last, it returns a read whose answer
+    /// leads to the next call, so that the node handles other events in between.
+    ///
+    /// `limits` has the policies and rules that were set meanwhile.
+    pub(crate) fn build(&mut self, epoch: u64, limits: &Limits) -> Result<Step, BootError> {
+        match &self.rules {
+            None => {
+                self.rules = Some((limits.policies.clone(), limits.permissions.clone()));
+                self.broker.set_limits(limits.clone());
+            }
+            Some(rules) if rules.0 == limits.policies && rules.1 == limits.permissions => {}
+            Some(_) => {
+                *self = Self::new(limits.clone());
+                return Ok(self.next());
+            }
+        }
+        if self.broker.build(epoch)? {
+            return Ok(Step::Done);
+        }
+        let (from, _) = Broker::boot_ranges().swap_remove(0);
+        Ok(Step::Read(LoadRequest {
+            token: 0,
+            to: after(&from),
+            from,
+            pairs_max: 1,
+            bytes_max: PAGE_BYTES_MAX,
+        }))
+    }
+
+    pub(crate) fn finish(self, epoch: u64) -> Result<Broker, BootError> {
         self.broker.finish(epoch)
     }
 }

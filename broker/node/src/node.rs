@@ -432,16 +432,22 @@ impl Node {
     }
 
     fn boot_step(&mut self, step: Result<Step, BootError>, effects: &mut Vec<Effect>) {
+        let step = match (step, self.awaits_definitions(), &mut self.service) {
+            (Ok(Step::Done), true, _) => return,
+            (Ok(Step::Done), _, Service::Booting { boot, .. }) => {
+                boot.build(self.site.broker_epoch(), &self.config.limits)
+            }
+            (step, ..) => step,
+        };
         let built = match step {
             Ok(Step::Read(request)) => {
                 self.flush(effects);
                 effects.push(self.load(request));
                 return;
             }
-            Ok(Step::Done) if self.awaits_definitions() => return,
             Ok(Step::Done) => match std::mem::replace(&mut self.service, Service::Closed) {
                 Service::Booting { epoch, boot } => boot
-                    .finish(self.site.broker_epoch(), self.config.limits.clone())
+                    .finish(self.site.broker_epoch())
                     .map(|broker| (epoch, broker)),
                 Service::Closed | Service::Open(_) => unreachable!("only a boot is done"),
             },

@@ -67,6 +67,9 @@ use crate::util::slab::{Key, Slab};
 pub(super) use records::{Failures, Parked};
 use records::{Records, free_numbers};
 
+/// The destinations, subscriptions and sessions that one call of [`Boot::build`] restores.
+const BUILT_MAX: usize = 1_000;
+
 /// A broker in the making.
 #[derive(Debug)]
 pub struct Boot {
@@ -74,6 +77,17 @@ pub struct Boot {
     format: u32,
     records: Records,
     duplicates: Duplicates,
+    partial: Option<Box<Partial>>,
+}
+
+/// A broker that has some of its records.
+#[derive(Debug)]
+struct Partial {
+    broker: Broker,
+    /// They follow the queues.
+    accounts: Option<BTreeMap<u64, account::Record>>,
+    topics: BTreeMap<u32, Key<Topic>>,
+    collections: Option<BTreeMap<u32, Key<Collection>>>,
 }
 
 impl Boot {
@@ -87,6 +101,7 @@ impl Boot {
             duplicates: Duplicates::new(&limits),
             format: 1,
             records: Records::default(),
+            partial: None,
             limits,
         }
     }
@@ -126,12 +141,68 @@ impl Boot {
         self.limits = limits;
     }
 
+    /// Does a bounded part of [`Self::finish`], once everything was added. Returns whether little is left. After the
+    /// first call, the definitions are gone and the limits are fixed.
+    pub fn build(&mut self, epoch: u64) -> Result<bool, BootError> {
+        let mut partial = match self.partial.take() {
+            Some(partial) => partial,
+            None if self.definitions().is_none() => {
+                return Err(damaged(&[definitions::CURRENT_KIND], &Damage::Value));
+            }
+            None => Box::new(Partial {
+                broker: Broker::new(epoch, self),
+                accounts: Some(std::mem::take(&mut self.records.accounts)),
+                topics: BTreeMap::new(),
+                collections: None,
+            }),
+        };
+        let is_built = partial.restore_some(&mut self.records)?;
+        self.partial = Some(partial);
+        Ok(is_built)
+    }
+
     /// The broker of this epoch, once everything was added.
-    pub fn finish(self, epoch: u64) -> Result<Broker, BootError> {
-        if self.definitions().is_none() {
-            return Err(damaged(&[definitions::CURRENT_KIND], &Damage::Value));
+    pub fn finish(mut self, epoch: u64) -> Result<Broker, BootError> {
+        while !self.build(epoch)? {}
+        let mut broker = self.partial.expect("it was just built").broker;
+        broker.restore_rest(self.records)?;
+        Ok(broker)
+    }
+}
+
+impl Partial {
+    /// Restores the next records of the kinds that can be many. Returns whether none is left.
+    fn restore_some(&mut self, records: &mut Records) -> Result<bool, BootError> {
+        let broker = &mut self.broker;
+        for restored in 0..BUILT_MAX {
+            if let Some((number, record)) = records.queues.pop_first() {
+                if broker.queues_by_name.get(&record.name).is_some() {
+                    return Err(damaged(&queue::key(number), &Damage::Value));
+                }
+                broker.add_queue(number, record);
+            } else if let Some(accounts) = self.accounts.take() {
+                broker.restore_accounts(accounts);
+            } else if let Some((number, record)) = records.topics.pop_first() {
+                if broker.topics_by_name.get(&record.name).is_some() {
+                    return Err(damaged(&topic::key(number), &Damage::Value));
+                }
+                self.topics.insert(number, broker.add_topic(number, record));
+            } else if let Some(collections) = &self.collections {
+                let Some((number, record)) = records.durables.pop_first() else {
+                    let most = BUILT_MAX - restored;
+                    let sessions = broker.restore_mqtt(&mut records.mqtt, most);
+                    return Ok(sessions.map_err(|key| damaged(&key, &Damage::Value))? < most);
+                };
+                let marks = records.marks.remove(&number).unwrap_or_default();
+                let topic = self.topics.get(&record.topic).copied();
+                broker.restore_durable((number, record), (topic, collections), marks)?;
+            } else {
+                broker.restore_history();
+                let collections = std::mem::take(&mut records.collections);
+                self.collections = Some(broker.restore_collections(collections)?);
+            }
         }
-        Broker::new(epoch, self)
+        Ok(false)
     }
 }
 
@@ -167,9 +238,9 @@ pub enum BootError {
 }
 
 impl Broker {
-    fn new(epoch: u64, boot: Boot) -> Result<Self, BootError> {
-        let (mut limits, mut records, mut duplicates) =
-            (boot.limits, boot.records, boot.duplicates);
+    fn new(epoch: u64, boot: &mut Boot) -> Self {
+        let (mut limits, records) = (boot.limits.clone(), &mut boot.records);
+        let mut duplicates = std::mem::replace(&mut boot.duplicates, Duplicates::new(&limits));
         duplicates.restore_slots(std::mem::take(&mut records.slots));
         records.lift_topics();
         limits.policies.adapt_to(&limits.permissions);
@@ -191,7 +262,7 @@ impl Broker {
             advisories: Advisories::default(),
             network: Network::default(),
             mqtt: Mqtt::default(),
-            numbers: free_numbers(&records),
+            numbers: free_numbers(records),
             listeners: Listeners::default(),
             clients: Clients::new(epoch),
             transactions: Slab::new(),
@@ -228,25 +299,16 @@ impl Broker {
             sweeps: Sweeps::default(),
             limits,
         };
-        broker.restore(records)?;
-        Ok(broker)
+        broker.outbox.encoder.bodies = std::mem::take(&mut records.bodies);
+        broker
+            .flow
+            .ledger
+            .budgets
+            .configure(&broker.limits.policies);
+        broker
     }
 
-    fn restore(&mut self, mut records: Records) -> Result<(), BootError> {
-        self.outbox.encoder.bodies = records.bodies;
-        self.flow.ledger.budgets.configure(&self.limits.policies);
-        self.restore_queues(records.queues)?;
-        self.restore_accounts(records.accounts);
-        let topics = self.restore_topics(records.topics)?;
-        self.restore_history();
-        let collections = self.restore_collections(records.collections)?;
-        for (number, record) in records.durables {
-            let marks = records.marks.remove(&number).unwrap_or_default();
-            let topic = topics.get(&record.topic).copied();
-            self.restore_durable((number, record), (topic, &collections), marks)?;
-        }
-        self.restore_mqtt(records.mqtt)
-            .map_err(|key| damaged(&key, &Damage::Value))?;
+    fn restore_rest(&mut self, records: Records) -> Result<(), BootError> {
         self.restore_site(records.site);
         self.restore_branches(records.branches, records.staged)?;
         self.restore_failures(records.failures, records.parked);
@@ -255,30 +317,6 @@ impl Broker {
         self.assign_id();
         self.create_startup_destinations();
         Ok(())
-    }
-
-    fn restore_queues(&mut self, records: BTreeMap<u32, queue::Record>) -> Result<(), BootError> {
-        for (number, record) in records {
-            if self.queues_by_name.get(&record.name).is_some() {
-                return Err(damaged(&queue::key(number), &Damage::Value));
-            }
-            self.add_queue(number, record);
-        }
-        Ok(())
-    }
-
-    fn restore_topics(
-        &mut self,
-        records: BTreeMap<u32, topic::Record>,
-    ) -> Result<BTreeMap<u32, Key<Topic>>, BootError> {
-        let mut topics = BTreeMap::new();
-        for (number, record) in records {
-            if self.topics_by_name.get(&record.name).is_some() {
-                return Err(damaged(&topic::key(number), &Damage::Value));
-            }
-            topics.insert(number, self.add_topic(number, record));
-        }
-        Ok(topics)
     }
 
     fn restore_durable(
@@ -347,6 +385,8 @@ impl Broker {
             policy = policy.for_mqtt_queue();
             self.mqtt.queues += 1;
         }
+        let policy = self.limits.policies.share(policy);
+        let never_expires = record.never_expires;
         let cursors = Cursors {
             from: record.head,
             next: record.next_sequence,
@@ -356,7 +396,10 @@ impl Broker {
             record,
             volatile_depth: 0,
         });
-        let feed = Feed::new(Log::Queue(number), (number, owner), policy, cursors);
+        let mut feed = Feed::new(Log::Queue(number), (number, owner), policy, cursors);
+        if never_expires {
+            feed.backlog.sweep_due_ms = u64::MAX;
+        }
         let key = self.feeds.insert(feed);
         self.count_destination(Target::Queue(key), (DestinationKind::Queue, &name), bytes);
         self.index_consumer_queue(key, &name);
@@ -374,6 +417,7 @@ impl Broker {
         let name: Arc<str> = record.name.as_str().into();
         self.advisories.topic_made(&record.name);
         let policy = self.policy(DestinationKind::Topic, &record.name);
+        let policy = self.limits.policies.share(policy);
         let key = self.topics.insert(Topic::new(number, record, policy));
         self.count_destination(Target::Topic(key), (DestinationKind::Topic, &name), bytes);
         self.topics_by_name.insert(name, key);

@@ -144,8 +144,12 @@ impl Broker {
             next
         };
         feed.backlog.visible = feed.backlog.visible.max(seen);
-        feed.views.stir_waiting();
-        feed.gone.forget(committed);
+        if let Some(views) = feed.views.used() {
+            views.stir_waiting();
+        }
+        if let Some(gone) = feed.gone.used() {
+            gone.forget(committed);
+        }
         self.dispatcher.drains.append(&mut feed.drains);
         for browser in std::mem::take(&mut feed.browsers) {
             self.refill(browser, effects);
@@ -261,7 +265,7 @@ impl Broker {
         };
         feed.dispatched.proposed = dispatched;
         let encoder = &mut self.outbox.encoder;
-        if feed.failed.forget_below(lowest) {
+        if feed.failed.used().is_some_and(|it| it.forget_below(lowest)) {
             let failures = feed.failures();
             encoder.delete_range(&failures.key(0), &failures.key(lowest));
         }

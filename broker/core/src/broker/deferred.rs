@@ -11,6 +11,8 @@ use crate::api::ids::ConnectionId;
 use crate::broker::Broker;
 use crate::broker::advisory::present::Replay;
 use crate::broker::advisory::statistics::Survey;
+use crate::broker::mqtt::Listing;
+use crate::state::connection::flow::Place;
 use crate::state::connection::{Connection, Subscription};
 use crate::state::queue::feed::Feed;
 use crate::state::topic::Topic;
@@ -30,6 +32,8 @@ pub(in crate::broker) enum TaskOwner {
     Feed(Key<Feed>),
     Expiry(Key<Feed>),
     Topic(Key<Topic>),
+    /// The one listing of MQTT sessions. Its sender can still acknowledge meanwhile.
+    Listing,
 }
 
 /// What a task refers to may be gone when it runs.
@@ -45,6 +49,8 @@ pub(in crate::broker) enum Task {
     Dispatch(Key<Feed>),
     /// A feed removes expired messages from memory.
     Expire(Key<Feed>),
+    /// A send that waits lists more of the MQTT sessions that get its message.
+    List(Box<Listing>),
     Replay(Box<Replay>),
     Survey(Box<Survey>),
 }
@@ -122,6 +128,7 @@ impl Broker {
                     }
                 }
                 Task::Expire(feed) => self.expire_in_memory(feed, effects),
+                Task::List(listing) => self.continue_listing(listing),
                 Task::Replay(replay) => self.continue_present(*replay, effects),
                 Task::Survey(survey) => self.continue_survey(*survey, effects),
             }
@@ -169,6 +176,11 @@ impl Broker {
             return true;
         }
         let is_ending = matches!(command, Command::Disconnect | Command::Lost);
+        // Its sends would be lost, although they only wait for the broker to finish other work.
+        let is_brief = |place| matches!(place, Place::Release(_) | Place::Batch);
+        if is_ending && connection.waiting.iter().any(|line| is_brief(line.turn.0)) {
+            return true;
+        }
         let closing: Vec<Key<Subscription>> = if is_ending && connection.mqtt.is_none() {
             connection.subscriptions.values().copied().collect()
         } else if let Command::Unsubscribe { subscription, .. } = command

@@ -29,7 +29,7 @@ use crate::util::slab::Key;
 pub(in crate::broker) use archive::exported as exported_session;
 pub(in crate::broker) use handshake::clear_packet_id;
 pub(in crate::broker) use restore::StoredMqtt;
-pub(in crate::broker) use route::{SessionCopy, is_retained};
+pub(in crate::broker) use route::{Listing, SessionCopy, is_retained};
 
 impl Broker {
     pub(super) fn mqtt_step(
@@ -81,7 +81,7 @@ impl Broker {
             && let Some(session) = self.clients.connections[*connection].mqtt
         {
             self.mqtt.wake(session);
-            self.continue_replays(Some(session), effects);
+            self.continue_replay(session, effects);
         }
     }
 
@@ -89,7 +89,11 @@ impl Broker {
     pub(super) fn mqtt_tick(&mut self, effects: &mut Vec<Effect>) {
         self.run_session_timers(effects);
         self.expire_retained();
-        self.continue_replays(None, effects);
+        // Its send has been withdrawn.
+        self.dispatcher
+            .listed
+            .take_if(|it| it.is_stale(self.now_ms));
+        self.continue_replays(effects);
         self.continue_consumer_replays(effects);
         // Expiry and operators also make space.
         let waiting = self

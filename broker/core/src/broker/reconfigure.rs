@@ -91,7 +91,7 @@ impl Broker {
             topic.recovery.drop_from(&mut self.memory);
             topic.recovery = Recovery::default();
         }
-        topic.policy = policy;
+        topic.policy = self.limits.policies.share(policy);
         self.store_lasting_topic(key);
     }
 
@@ -114,7 +114,7 @@ impl Broker {
             });
         }
         let becomes_lasting = policy.is_lasting() && !feed.policy.is_lasting();
-        feed.policy = policy;
+        feed.policy = self.limits.policies.share(policy);
         if becomes_lasting && matches!(feed.owner, Owner::Queue(_)) {
             self.outbox.touch_feed(key, feed);
         }

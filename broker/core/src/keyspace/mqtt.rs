@@ -36,6 +36,13 @@ pub(crate) struct SessionRecord {
     /// The verified user of its last connection, whose rights apply while it is offline.
     #[prost(message, optional, tag = "7")]
     pub(crate) user: Option<User>,
+    /// When a new master first found its connection gone. It replaces `left_ms`, which stays 0 so that release 0.5.0,
+    /// which ignores this field, also waits for the client.
+    #[prost(uint64, tag = "8")]
+    pub(crate) lost_ms: u64,
+    /// The masters that have waited for the client since then.
+    #[prost(uint32, tag = "9")]
+    pub(crate) graces: u32,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

@@ -50,6 +50,9 @@ pub(crate) struct Record {
     /// The part of `bytes` that is charged to other destinations. Releases up to 0.5.0 drop this field.
     #[prost(uint64, tag = "12")]
     pub(crate) charged_bytes: u64,
+    /// None of its stored messages expires, so a new master need not read them. Releases up to 0.5.0 drop this field.
+    #[prost(bool, tag = "13")]
+    pub(crate) never_expires: bool,
 }
 
 /// Where the persistent messages of one priority are, so that nobody has to look for them.
@@ -111,8 +114,9 @@ impl Record {
         }
     }
 
-    /// Counts a new message.
-    pub(crate) fn add(&mut self, bytes: usize) {
+    /// Counts a new message. `expires_ms` is 0 if it never expires.
+    pub(crate) fn add(&mut self, bytes: usize, expires_ms: u64) {
+        self.never_expires = (self.never_expires || self.depth == 0) && expires_ms == 0;
         self.depth += 1;
         self.bytes += bytes as u64;
     }
@@ -183,7 +187,7 @@ mod tests {
         fn round_trip(queue: u32, name in ".*", head: u32, live: u32, depth: u32, bytes: u32, is_paused: bool) {
             let next_sequence = u64::from(head) + u64::from(live);
             let (head, depth) = (u64::from(head), u64::from(depth));
-            let record = Record { is_mqtt: is_paused,
+            let record = Record { is_mqtt: is_paused, never_expires: is_paused,
                 quota_accounts: vec![name.clone()],
                 name,
                 next_sequence,
@@ -210,7 +214,7 @@ mod tests {
         };
         let value = Bytes::from(old.encode_to_vec());
         let (_, mut record) = parse(&key(1), value).unwrap();
-        record.add(100);
+        record.add(100, 0);
         assert_eq!(record.remove(8, 70), 0);
         assert_eq!((record.depth, record.bytes), (2, 100));
         assert_eq!(record.remove(9, 100), 100);

@@ -40,6 +40,10 @@ pub(crate) struct Page {
     pub(crate) copies: Vec<Message>,
 }
 
+impl Page {
+    pub(crate) const COPIES_TAG: u32 = 2;
+}
+
 pub(crate) fn key(number: u64) -> [u8; 9] {
     wide_key(KIND, number)
 }

@@ -1,26 +1,26 @@
 //! What is to be found by the names that match its pattern, without a look at every pattern.
 
-use std::collections::BTreeMap;
+use std::str::Split;
 
 use super::{PART, Pattern};
+use crate::util::small_map::SmallMap;
 
 /// Things by their patterns: one level for each part.
 #[derive(Debug)]
 pub(crate) struct PatternIndex<T> {
-    /// Boxed, because a node of the map has space for eleven and most levels have one.
-    next: BTreeMap<Box<str>, Box<PatternIndex<T>>>,
+    next: SmallMap<Box<str>, Box<PatternIndex<T>>>,
     /// Of patterns that end here.
-    closed: Vec<T>,
+    closed: SmallMap<T, ()>,
     /// Of those that match whatever follows.
-    open: Vec<T>,
+    open: SmallMap<T, ()>,
 }
 
 impl<T> Default for PatternIndex<T> {
     fn default() -> Self {
         Self {
-            next: BTreeMap::new(),
-            closed: Vec::new(),
-            open: Vec::new(),
+            next: SmallMap::default(),
+            closed: SmallMap::default(),
+            open: SmallMap::default(),
         }
     }
 }
@@ -29,9 +29,12 @@ impl<T: Copy + Ord> PatternIndex<T> {
     pub(crate) fn insert(&mut self, pattern: &Pattern, thing: T) {
         let mut at = self;
         for part in &pattern.parts {
-            at = at.next.entry(part.clone()).or_default();
+            if !at.next.contains_key(part) {
+                at.next.insert(part.clone(), Box::default());
+            }
+            at = at.next.get_mut(part).expect("it was just inserted");
         }
-        at.ends(pattern).push(thing);
+        at.ends(pattern).insert(thing, ());
     }
 
     pub(crate) fn remove(&mut self, pattern: &Pattern, thing: T) {
@@ -40,7 +43,7 @@ impl<T: Copy + Ord> PatternIndex<T> {
 
     fn remove_below(&mut self, pattern: &Pattern, depth: usize, thing: T) {
         let Some(part) = pattern.parts.get(depth) else {
-            self.ends(pattern).retain(|other| *other != thing);
+            self.ends(pattern).remove(&thing);
             return;
         };
         if let Some(next) = self.next.get_mut(part) {
@@ -51,7 +54,7 @@ impl<T: Copy + Ord> PatternIndex<T> {
         }
     }
 
-    fn ends(&mut self, pattern: &Pattern) -> &mut Vec<T> {
+    fn ends(&mut self, pattern: &Pattern) -> &mut SmallMap<T, ()> {
         if pattern.is_open {
             &mut self.open
         } else {
@@ -68,12 +71,44 @@ impl<T: Copy + Ord> PatternIndex<T> {
         if self.is_empty() {
             return Vec::new();
         }
-        let (mut found, mut branches) = (Vec::new(), Vec::new());
-        let mut next = Some((self, name.split('.')));
+        let mut found = Vec::new();
+        self.visit(name.split('.'), |things| {
+            found.reserve(things.len());
+            things.keys().for_each(|thing| found.push(*thing));
+        });
+        found.sort_unstable();
+        found.dedup();
+        found
+    }
+
+    /// The number of entries whose pattern matches. Its cost does not grow with that number.
+    pub(crate) fn count(&self, name: &str) -> usize {
+        self.count_parts(name.split('.'))
+    }
+
+    /// The same for the patterns that start with the first part of the name.
+    pub(crate) fn count_without_leading_wildcard(&self, name: &str) -> usize {
+        let mut parts = name.split('.');
+        let first = parts.next().and_then(|part| self.next.get(part));
+        first.map_or(0, |first| first.count_parts(parts))
+    }
+
+    fn count_parts(&self, parts: Split<'_, char>) -> usize {
+        let mut count = 0;
+        self.visit(parts, |things| count += things.len());
+        count
+    }
+
+    /// Passes the things of each pattern that matches the parts of a name.
+    fn visit(&self, parts: Split<'_, char>, mut each: impl FnMut(&SmallMap<T, ()>)) {
+        let mut branches = Vec::new();
+        let mut next = Some((self, parts));
         while let Some((at, mut parts)) = next.take().or_else(|| branches.pop()) {
-            found.extend(&at.open);
+            if !at.open.is_empty() {
+                each(&at.open);
+            }
             let Some(part) = parts.next() else {
-                found.extend(&at.closed);
+                each(&at.closed);
                 continue;
             };
             let any = at.next.get(PART).filter(|_| part != PART);
@@ -81,9 +116,6 @@ impl<T: Copy + Ord> PatternIndex<T> {
                 branches.extend(next.replace((&**child, parts.clone())));
             }
         }
-        found.sort_unstable();
-        found.dedup();
-        found
     }
 }
 
@@ -110,6 +142,7 @@ mod tests {
                 all.filter(|(_, one)| one.matches(&name)).map(|(number, _)| number)
             };
             prop_assert_eq!(index.find(&name), matching(0).collect::<Vec<_>>());
+            prop_assert_eq!(index.count(&name), matching(0).count());
             for (number, pattern) in patterns.iter().enumerate() {
                 index.remove(pattern, number);
                 prop_assert_eq!(index.find(&name), matching(number + 1).collect::<Vec<_>>());

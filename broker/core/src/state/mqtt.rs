@@ -1,10 +1,12 @@
 //! MQTT sessions, shared subscriptions and retained messages in memory.
 
+pub(crate) mod lost_wills;
+pub(crate) mod replay;
 pub(crate) mod retained;
 pub(crate) mod shared_ids;
 pub(crate) mod withheld;
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use crate::access::Principal;
@@ -15,6 +17,9 @@ use crate::policy::permission::Rights;
 use crate::state::connection::{self, Connection};
 use crate::state::queue::feed::Feed;
 use crate::util::slab::{Key, Slab};
+use crate::util::small_map::SmallMap;
+use lost_wills::LostWills;
+use replay::Replays;
 use retained::{Cursor, Retained};
 use shared_ids::SharedIds;
 use withheld::Withheld;
@@ -39,15 +44,19 @@ pub(crate) struct Mqtt {
     pub(crate) next_queue: u64,
     /// The subscriptions that are not shared.
     pub(crate) index: PatternIndex<Member>,
+    /// All subscriptions of the connected sessions, by which a topic counts its subscribers.
+    pub(crate) connected: PatternIndex<Member>,
     pub(crate) groups: Slab<Group>,
     pub(crate) groups_by_filter: BTreeMap<Filter, Key<Group>>,
     pub(crate) group_index: PatternIndex<Key<Group>>,
     /// When a will or the end of a session is due.
     pub(crate) timers: BTreeSet<(u64, Key<Session>)>,
-    /// Sessions loaded at startup, whose timers are set once the time is known.
-    pub(crate) restored: Vec<Key<Session>>,
-    /// The subscriptions that have a `replay_from`.
-    pub(crate) replays: BTreeSet<Member>,
+    /// Sessions whose timers have to be set, after startup or a change of policies.
+    pub(crate) unscheduled: Vec<Key<Session>>,
+    /// When this master set the first timer of a restored session.
+    pub(crate) restored_ms: Option<u64>,
+    pub(crate) lost_wills: LostWills,
+    pub(crate) replays: Replays,
     /// The retroactive consumers of other protocols that still get retained messages.
     pub(crate) consumer_replays: Vec<(Key<connection::Subscription>, Cursor)>,
     /// The connected sessions for which deliveries have been withheld.
@@ -69,6 +78,28 @@ impl Mqtt {
     pub(crate) fn subscription(&self, (session, number): Member) -> &Subscription {
         &self.sessions[session].subscriptions[&number]
     }
+
+    /// A subscription that is getting retained messages, which the client may have removed since.
+    pub(crate) fn replaying(&self, member: Member) -> &Subscription {
+        (self.replays.ended(member)).unwrap_or_else(|| self.subscription(member))
+    }
+
+    /// Records that a session has got or lost its connection.
+    pub(crate) fn set_connection(
+        &mut self,
+        key: Key<Session>,
+        connection: Option<Key<Connection>>,
+    ) {
+        let session = &mut self.sessions[key];
+        session.connection = connection;
+        for (number, subscription) in session.subscriptions.iter() {
+            if connection.is_some() {
+                self.connected.insert(&subscription.pattern, (key, *number));
+            } else {
+                self.connected.remove(&subscription.pattern, (key, *number));
+            }
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -88,10 +119,9 @@ pub(crate) struct Session {
     /// The maximum packet size of its latest connection.
     pub(crate) packet_bytes_max: usize,
     pub(crate) queue: Option<Key<Feed>>,
-    /// Boxed, because a node of the map has space for eleven and most sessions have one.
-    pub(crate) subscriptions: BTreeMap<u32, Box<Subscription>>,
+    pub(crate) subscriptions: SmallMap<u32, Box<Subscription>>,
     /// The keys of `subscriptions`.
-    pub(crate) numbers: BTreeMap<Box<Filter>, u32>,
+    pub(crate) numbers: SmallMap<Box<Filter>, u32>,
     pub(crate) last_subscription: u32,
     pub(crate) will: Option<Box<WillRecord>>,
     /// Packet ids of the client's QoS 2 messages that await PUBREL, each with a hash of its content if that is known.
@@ -107,6 +137,8 @@ pub(crate) struct Session {
     pub(crate) due_ms: Option<u64>,
     /// Set if it was connected to an earlier master: nothing is due before, so that the client can reconnect.
     pub(crate) grace_until_ms: Option<u64>,
+    /// It was loaded at startup, and its timer has not been set.
+    pub(crate) is_restored: bool,
 }
 
 impl Session {
@@ -121,8 +153,8 @@ impl Session {
             window: 0,
             packet_bytes_max: usize::MAX,
             queue: None,
-            subscriptions: BTreeMap::new(),
-            numbers: BTreeMap::new(),
+            subscriptions: SmallMap::default(),
+            numbers: SmallMap::default(),
             last_subscription: 0,
             will: None,
             received: BTreeMap::new(),
@@ -132,7 +164,13 @@ impl Session {
             forget_after_ms: 0,
             due_ms: None,
             grace_until_ms: None,
+            is_restored: false,
         }
+    }
+
+    /// When it went offline; 0 while it is connected.
+    pub(crate) fn left_ms(&self) -> u64 {
+        self.record.left_ms.max(self.record.lost_ms)
     }
 
     pub(crate) fn principal(&self) -> Option<Arc<Principal>> {
@@ -175,5 +213,5 @@ impl SubscriptionRecord {
 pub(crate) struct Group {
     pub(crate) queue: Key<Feed>,
     /// Never empty.
-    pub(crate) members: VecDeque<Member>,
+    pub(crate) members: BTreeSet<Member>,
 }

@@ -5,6 +5,7 @@ pub(crate) mod feed;
 pub(crate) mod gone;
 pub(crate) mod groups;
 pub(crate) mod holes;
+mod idle;
 pub(crate) mod marks;
 pub(crate) mod redelivery;
 pub(crate) mod view;

@@ -46,6 +46,8 @@ pub(crate) struct Prepared {
     pub(crate) copies: Vec<Copied>,
     /// Set for a staged fan-out: `copies` then hold only their differences from this message.
     pub(crate) template: Option<Box<Message>>,
+    /// Further copies of a staged fan-out.
+    pub(crate) listed: Option<Box<ListedCopies>>,
     pub(crate) digest: Option<u128>,
     /// Set if the application chose the id of the message.
     pub(crate) chosen_id: Option<ChosenId>,
@@ -61,6 +63,7 @@ impl Prepared {
             message,
             copies: Vec::new(),
             template: None,
+            listed: None,
             digest: None,
             chosen_id: None,
             plan: None,
@@ -81,6 +84,10 @@ impl Prepared {
         std::iter::once((self.target, self.message.persistent)).chain(copies)
     }
 
+    pub(crate) fn has_listed(&self) -> bool {
+        self.listed.as_ref().is_some_and(|it| !it.queues.is_empty())
+    }
+
     /// The memory that it takes, with its copies.
     pub(crate) fn cost(&self) -> usize {
         self.targets().map(|(_, bytes)| cost(bytes)).sum()
@@ -95,6 +102,14 @@ impl Prepared {
         };
         std::iter::once(first).chain(self.copies)
     }
+}
+
+/// The copies of a message for very many MQTT sessions, which were listed before its send ran.
+#[derive(Debug, Default)]
+pub(crate) struct ListedCopies {
+    /// Each is the encoding of some of the copies in a staged page.
+    pub(crate) parts: Vec<Vec<u8>>,
+    pub(crate) queues: BTreeSet<Key<Feed>>,
 }
 
 /// A message that goes to a further destination.
@@ -163,8 +178,19 @@ pub(crate) struct Staged {
     pub(crate) targets: BTreeMap<Target, bool>,
     /// `targets` is unknown, for example because an earlier master staged them.
     pub(crate) is_restored: bool,
+    /// The queues of [`ListedCopies`]. Unlike `targets`, they may be deleted meanwhile.
+    pub(crate) listed: BTreeSet<Key<Feed>>,
     /// They are the pages of one message's copies.
     pub(crate) is_fan_out: bool,
+}
+
+impl Staged {
+    /// Whether it may have a message for this destination.
+    pub(crate) fn may_reach(&self, target: Target) -> bool {
+        self.is_restored
+            || self.targets.contains_key(&target)
+            || matches!(target, Target::Queue(key) if self.listed.contains(&key))
+    }
 }
 
 /// An open transaction.

@@ -1,22 +1,22 @@
 //! Keys of things that are many, each of which may go at any time.
 
-use std::collections::BTreeMap;
 use std::ops::Index;
 
 use crate::util::slab::Key;
+use crate::util::small_map::SmallMap;
 
 /// In the order in which they came, until one goes: then the last one takes its place.
 #[derive(Debug)]
 pub(crate) struct Crowd<T> {
     keys: Vec<Key<T>>,
-    places: BTreeMap<Key<T>, usize>,
+    places: SmallMap<Key<T>, usize>,
 }
 
 impl<T> Crowd<T> {
     pub(crate) fn new() -> Self {
         Self {
             keys: Vec::new(),
-            places: BTreeMap::new(),
+            places: SmallMap::default(),
         }
     }
 
@@ -34,6 +34,10 @@ impl<T> Crowd<T> {
                 self.places.insert(*moved, place);
             }
         }
+    }
+
+    pub(crate) fn shrink(&mut self) {
+        self.keys.shrink_to_fit();
     }
 
     pub(crate) fn get(&self, place: usize) -> Option<Key<T>> {

@@ -63,6 +63,10 @@ impl<T> Ring<T> {
         Standing { priority, number }
     }
 
+    pub(crate) fn shrink(&mut self) {
+        self.levels.shrink_to_fit();
+    }
+
     /// Whose turn it is.
     pub(crate) fn front(&self) -> Option<Key<T>> {
         let (_, consumer) = self.levels.first()?.line.front()?;

@@ -88,6 +88,11 @@ impl<T> Slab<T> {
         self.slots.len() - self.free.len()
     }
 
+    /// Whether nothing was ever inserted.
+    pub(crate) fn is_unused(&self) -> bool {
+        self.slots.is_empty()
+    }
+
     pub(crate) fn insert(&mut self, value: T) -> Key<T> {
         let index = self.free.pop().unwrap_or_else(|| {
             self.slots.push(Slot {

@@ -36,6 +36,7 @@ impl Broker {
             .feeds
             .look_on(&mut self.eviction.unused_next.feeds, LOOKS_MAX);
         for key in feeds.map(|(key, _)| key).collect::<Vec<Key<Feed>>>() {
+            self.feeds[key].shrink_if_idle(self.now_ms);
             match self.feeds[key].owner {
                 Owner::Queue(_) if self.feeds[key].is_mqtt() => self.delete_if_abandoned(key),
                 Owner::Queue(_) => self.forget_unused_queue(key),

@@ -128,7 +128,7 @@ impl Broker {
             }
             Target::Queue(feed) => self.spill(feed, message, encoded_bytes),
             Target::Topic(topic) => {
-                let safe = self.retain_message(topic, &mut message, &mut encoded_bytes);
+                let safe = self.retain_message(topic, &mut message, &mut encoded_bytes, effects);
                 safe.max(self.publish_to_topic(topic, from, (message, encoded_bytes), effects))
             }
         }

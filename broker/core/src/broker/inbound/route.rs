@@ -15,7 +15,7 @@ use crate::broker::transactions::staging::fan_out;
 use crate::message::provenance::set_served_queues;
 use crate::state::connection::{Connection, Source};
 use crate::state::queue::feed::Owner;
-use crate::state::transaction::{Copied, Prepared, Target};
+use crate::state::transaction::{Copied, ListedCopies, Prepared, Target};
 use crate::util::slab::Key;
 
 /// See the head of this file.
@@ -26,6 +26,8 @@ pub(in crate::broker) struct Route {
     pub(in crate::broker) others: Vec<Target>,
     /// The MQTT queues that get one too, once `route_to_sessions` has run.
     pub(in crate::broker) sessions: Vec<SessionCopy>,
+    /// Replaces the copies for sessions, but not those for shared subscriptions, if they are very many.
+    pub(in crate::broker) listed: Option<Box<ListedCopies>>,
     /// The address by which the owner of a temporary destination knows it.
     pub(in crate::broker) temporary: Option<String>,
     /// `target` is not the destination that the message names.
@@ -38,6 +40,7 @@ impl Route {
             target,
             others,
             sessions: Vec::new(),
+            listed: None,
             temporary: None,
             is_redirected: false,
         }
@@ -48,7 +51,8 @@ impl Route {
     }
 
     pub(in crate::broker) fn copies(&self) -> usize {
-        1 + self.others.len() + self.sessions.len()
+        let listed = self.listed.as_ref().map_or(0, |it| it.queues.len());
+        1 + self.others.len() + self.sessions.len() + listed
     }
 
     /// All destinations and MQTT queues, starting with `target`.
@@ -158,6 +162,7 @@ impl Broker {
         Prepared {
             copies,
             template,
+            listed: route.listed,
             ..Prepared::new(route.target, message)
         }
     }

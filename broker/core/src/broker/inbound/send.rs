@@ -87,6 +87,12 @@ impl Broker {
         let Some(mut route) = copies.without_duplicates(route) else {
             return Ok(SendOutcome::Done(self.remember_copies(copies)));
         };
+        if self.mqtt.subscriptions > self.limits.fan_out_subscriptions
+            && let Some(awaited) = self.list_sessions(connection, &mut route, &send)
+        {
+            let safe = self.wait(connection, Command::Send(send), awaited, effects)?;
+            return Ok(SendOutcome::Deferred(safe));
+        }
         self.route_to_sessions(&mut route, &send.message, Some(connection));
         if transaction.is_none()
             && let Some(full) = self.full_for_send(&route, &send)
@@ -197,7 +203,7 @@ impl Broker {
         self.set_arrival(message);
     }
 
-    fn set_arrival(&self, message: &mut Message) {
+    pub(in crate::broker) fn set_arrival(&self, message: &mut Message) {
         // Programs for JMS may do without.
         if message.timestamp_ms == 0 && !MessageView::new(message).is_from_jms() {
             message.timestamp_ms = self.now_ms;
@@ -215,7 +221,7 @@ impl Broker {
                 cure: "split it into smaller messages",
             });
         }
-        if prepared.copies.is_empty() {
+        if prepared.copies.is_empty() && !prepared.has_listed() {
             return Ok(());
         }
         self.check_together(prepared.targets().map(|(_, bytes)| bytes).sum())?;

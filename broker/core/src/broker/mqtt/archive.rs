@@ -144,7 +144,6 @@ impl Broker {
             let reason = format!("the state of MQTT session {client_id:?} is missing or invalid");
             return Err(Refusal::Unfit { reason }.into());
         };
-        self.arm_restored();
         let key = match self.mqtt.by_client_id.get(client_id).copied() {
             Some(key) if may_continue(&self.mqtt.sessions[key], state) => key,
             Some(_) => {
@@ -205,7 +204,7 @@ impl Broker {
     ) -> Result<(), Refusal> {
         let record = convert!(exported => SubscriptionRecord { queue: String::new() });
         let filter = record.filter();
-        if self.mqtt.sessions[key].numbers.contains_key(&filter) {
+        if self.mqtt.sessions[key].numbers.get(&filter).is_some() {
             return Ok(());
         }
         // A subscription outlives its user's right to read, which routing checks for each message.

@@ -59,7 +59,7 @@ impl Broker {
             connection: (session.connection).map(|key| self.clients.connections[key].id),
             user: record.user.as_ref().map(|user| user.name.clone()),
             is_persistent: record.is_persistent,
-            left_ms: record.left_ms,
+            left_ms: session.left_ms(),
             ends_ms: session.ends_ms(),
             queue: queue.map(|_| record.queue.clone()),
             messages: queue.map_or(0, Feed::depth),
@@ -92,17 +92,14 @@ impl Broker {
 
     /// The MQTT subscriptions of connected clients that match a topic.
     pub(in crate::broker) fn mqtt_subscribers(&self, topic: &str) -> usize {
-        let mqtt = &self.mqtt;
+        let connected = &self.mqtt.connected;
         if topic.starts_with(ADVISORIES) {
-            return 0;
+            0
+        } else if topic.starts_with('$') {
+            connected.count_without_leading_wildcard(topic)
+        } else {
+            connected.count(topic)
         }
-        let groups = mqtt.group_index.find(topic).into_iter();
-        let shared = groups.flat_map(|group| mqtt.groups[group].members.iter().copied());
-        let members = mqtt.index.find(topic).into_iter().chain(shared);
-        members
-            .filter(|member| mqtt.sessions[member.0].connection.is_some())
-            .filter(|member| !mqtt.subscription(*member).record.hides(topic))
-            .count()
     }
 
     /// Deletes an offline session, and returns the number of messages in its queue.

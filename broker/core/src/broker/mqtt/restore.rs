@@ -75,10 +75,21 @@ impl StoredMqtt {
 }
 
 impl Broker {
-    /// Follows the queues. Returns the key of a record that contradicts an earlier one.
-    pub(in crate::broker) fn restore_mqtt(&mut self, stored: StoredMqtt) -> Result<(), [u8; 9]> {
-        self.mqtt.retained = stored.retained;
-        for (number, (mut session, subscriptions)) in stored.sessions {
+    /// Restores about `most` sessions and subscriptions, after all queues. Returns how many, or the key of a record that contradicts an
+    /// earlier one.
+    pub(in crate::broker) fn restore_mqtt(
+        &mut self,
+        stored: &mut StoredMqtt,
+        most: usize,
+    ) -> Result<usize, [u8; 9]> {
+        if stored.retained.len() > 0 {
+            self.mqtt.retained = std::mem::take(&mut stored.retained);
+        }
+        let mut restored = 0;
+        while restored < most
+            && let Some((number, (mut session, subscriptions))) = stored.sessions.pop_first()
+        {
+            restored += 1 + subscriptions.len();
             let shared = subscriptions.iter().map(|(_, record, _)| &record.queue);
             let mut queues = shared.chain(std::iter::once(&session.record.queue));
             let is_foreign = |name: &String| {
@@ -99,16 +110,23 @@ impl Broker {
                 self.hold_on(Target::Queue(queue));
                 session.queue = Some(queue);
             }
-            session.is_stored = true;
+            (session.is_stored, session.is_restored) = (true, true);
             self.mqtt.will_bytes += session.will.as_deref().map_or(0, WillRecord::encoded_len);
             session.rights = (self.limits.permissions).rights_of(session.principal().as_ref());
             let key = self.add_session(number, session.record.clone());
+            if let Some(will) = session
+                .will
+                .as_ref()
+                .filter(|_| session.record.left_ms == 0)
+            {
+                self.mqtt.lost_wills.insert(key, &will.message);
+            }
             self.mqtt.sessions[key] = session;
-            self.mqtt.restored.push(key);
+            self.mqtt.unscheduled.push(key);
             for (number, record, pattern) in subscriptions {
                 self.add_subscription((key, number), record, pattern);
             }
         }
-        Ok(())
+        Ok(restored)
     }
 }

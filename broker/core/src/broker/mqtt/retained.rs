@@ -1,7 +1,7 @@
 //! Retained messages: the last one of each topic, stored and also kept in memory.
 //!
-//! A new subscription gets them a page at a time, as its queue drains. Each page has the current
-//! messages, so an older one never follows a newer one.
+//! A new subscription gets them a page at a time, as its queue drains. Live messages wait behind them; see
+//! [`Replays`](crate::state::mqtt::replay::Replays).
 
 use bytes::Bytes;
 use prost::Message as _;
@@ -17,17 +17,24 @@ use crate::broker::access::may_read;
 use crate::compatibility::Difference;
 use crate::keyspace::mqtt::retained_key;
 use crate::message::retain;
-use crate::state::mqtt::retained::{PAGE_BYTES_MAX, PAGE_MESSAGES_MAX};
+use crate::state::connection::Subscription;
+use crate::state::entry::{Entry, cost};
+use crate::state::mqtt::retained::{Encoded, PAGE_BYTES_MAX, PAGE_MESSAGES_MAX};
 use crate::state::mqtt::{Member, Session};
 use crate::state::outbox::Safe;
+use crate::state::queue::feed::{Feed, Lane};
 use crate::state::topic::Topic;
 use crate::state::transaction::{Copied, Target};
 use crate::util::names::long_bytes;
 use crate::util::slab::Key;
+use crate::util::work;
 
-/// Pages that one step or tick queues, and expired messages that one tick deletes.
-pub(super) const PAGES_MAX: usize = 4;
+/// The expired messages that one tick deletes.
 const EXPIRED_MAX: usize = 2_000;
+
+/// The sessions that one tick looks at, and the subscriptions of one session that get a page in a step.
+const SESSIONS_MAX: usize = 500;
+const SUBSCRIPTIONS_MAX: usize = 16;
 
 /// A copy that shares no memory with the buffer that the message was read into.
 pub(super) fn compacted(message: &Message) -> Message {
@@ -87,6 +94,7 @@ impl Broker {
         key: Key<Topic>,
         message: &mut Message,
         encoded_bytes: &mut usize,
+        effects: &mut Vec<Effect>,
     ) -> Safe {
         if !is_retained(message) {
             return Safe::Now;
@@ -104,7 +112,7 @@ impl Broker {
             }
             return Safe::Now;
         }
-        let safe = self.store_retained(key, message);
+        let safe = self.store_retained(key, message, effects);
         if self
             .limits
             .compatibility
@@ -116,7 +124,12 @@ impl Broker {
         safe
     }
 
-    fn store_retained(&mut self, key: Key<Topic>, message: &Message) -> Safe {
+    fn store_retained(
+        &mut self,
+        key: Key<Topic>,
+        message: &Message,
+        effects: &mut Vec<Effect>,
+    ) -> Safe {
         if self.is_temporary(Target::Topic(key))
             || self.topics[key].record.name.starts_with(ADVISORIES)
         {
@@ -126,6 +139,9 @@ impl Broker {
             self.eviction.note_retaining(key);
         }
         let name = self.topics[key].record.name.clone();
+        if !self.mqtt.replays.is_empty() {
+            self.replay_before_replacement(&name, effects);
+        }
         self.put_retained(&name, message);
         if message.persistent {
             self.outbox.everything()
@@ -168,80 +184,191 @@ impl Broker {
         }
     }
 
-    /// Queues further pages for one session, or for any, where the client has taken most of the earlier ones.
-    pub(super) fn continue_replays(
-        &mut self,
-        only: Option<Key<Session>>,
-        effects: &mut Vec<Effect>,
-    ) {
-        let replays = &self.mqtt.replays;
-        let candidates = match only {
-            Some(key) => replays.range((key, 0)..=(key, u32::MAX)),
-            None => replays.range(..),
-        };
-        let ready = candidates.filter(|member| self.wants_page(member.0));
-        for member in ready.take(PAGES_MAX).copied().collect::<Vec<_>>() {
-            if !self.is_batch_full() && self.wants_page(member.0) {
-                self.replay_page(member, effects);
-                self.put_subscription(member);
-                self.outbox.urge();
+    /// Gives the sessions their next pages in turn, and ends the holds that have lasted too long.
+    pub(super) fn continue_replays(&mut self, effects: &mut Vec<Effect>) {
+        self.mqtt.replays.renew();
+        let budget = work::WorkBudget::default();
+        let sessions = self.mqtt.replays.len().min(SESSIONS_MAX);
+        for _ in 0..sessions {
+            if !budget.is_used_up()
+                && let Some(key) = self.mqtt.replays.next_to_page()
+            {
+                self.continue_replay(key, effects);
+            } else if let Some(key) = self.mqtt.replays.next_to_check() {
+                self.end_hold_if_due(key, effects);
             }
         }
     }
 
-    fn wants_page(&self, key: Key<Session>) -> bool {
-        let session = &self.mqtt.sessions[key];
-        let queue = session.queue.map(|queue| &self.feeds[queue]);
-        session.connection.is_some()
-            && queue.is_some_and(|queue| {
-                queue.depth() <= PAGE_MESSAGES_MAX as u64 && queue.bytes() <= PAGE_BYTES_MAX as u64
-            })
+    /// Queues further pages for a session, if its client has taken most of the earlier ones.
+    pub(super) fn continue_replay(&mut self, key: Key<Session>, effects: &mut Vec<Effect>) {
+        for _ in 0..SUBSCRIPTIONS_MAX {
+            let Some(member) = self
+                .mqtt
+                .replays
+                .next_of(key)
+                .filter(|_| self.wants_page(key))
+            else {
+                break;
+            };
+            self.replay_page(member, effects);
+            if self.mqtt.sessions[key]
+                .subscriptions
+                .contains_key(&member.1)
+            {
+                self.put_subscription(member);
+            }
+            self.outbox.urge();
+            if self.mqtt.replays.next_of(key) == Some(member) || work::is_step_used_up() {
+                break;
+            }
+        }
+        self.end_hold_if_due(key, effects);
+    }
+
+    /// Starts the replay of a subscription that has a `replay_from`, if its session is connected.
+    pub(super) fn begin_replay(&mut self, member: Member) {
+        let session = &self.mqtt.sessions[member.0];
+        if let Some(queue) = session.queue.filter(|_| session.connection.is_some()) {
+            let next = self.feeds[queue].next;
+            self.mqtt.replays.begin(member, next, self.now_ms);
+        }
+    }
+
+    pub(super) fn wants_page(&self, key: Key<Session>) -> bool {
+        let Some(queue) = self.mqtt.sessions[key].queue.map(|it| &self.feeds[it]) else {
+            return false;
+        };
+        let waiting = (queue.depth()).saturating_sub(queue.backlog.open().len() as u64);
+        let bytes_max = PAGE_BYTES_MAX + self.mqtt.replays.held_bytes(key);
+        let has_space = waiting <= PAGE_MESSAGES_MAX as u64 && queue.bytes() <= bytes_max as u64;
+        (waiting == 0 || has_space) && !self.is_batch_full()
     }
 
     /// Queues the next page, and advances `replay_from`. The caller stores the subscription.
     pub(super) fn replay_page(&mut self, member: Member, effects: &mut Vec<Effect>) {
-        // One SUBSCRIBE can have thousands of filters, whose first pages must not all be queued at once.
-        let is_deferred = self.is_batch_full() || !self.wants_page(member.0);
-        if is_deferred && self.mqtt.retained.len() > 0 {
-            self.mqtt.replays.insert(member);
-            return;
+        let (replays, subscription) = (&self.mqtt.replays, self.mqtt.replaying(member));
+        let from = subscription.record.replay_from.as_deref();
+        let page = self.mqtt.retained.page(
+            &subscription.pattern,
+            from.unwrap_or_default(),
+            replays.page_work(),
+            |name| self.may_replay(member, name) && !replays.is_queued_early(member, name),
+        );
+        self.mqtt.replays.spend(page.work);
+        work::charge(page.work as u64 * work::SCAN + page.messages.len() as u64 * work::MESSAGE);
+        if !page.messages.is_empty() {
+            self.mqtt.replays.note_progress(member.0, self.now_ms);
         }
-        let (copies, next) = self.read_page(member);
-        if next.is_some() {
-            self.mqtt.replays.insert(member);
-        } else {
-            self.mqtt.replays.remove(&member);
+        for (name, message) in page.messages {
+            self.queue_retained(member, (&name, message), effects);
         }
-        self.subscription_mut(member).record.replay_from = next;
-        for copy in copies {
-            self.publish_to(None, copy, effects);
+        let is_last = page.next.is_none();
+        match self.mqtt.replays.ended_mut(member) {
+            Some(ended) => ended.record.replay_from = page.next,
+            None => self.subscription_mut(member).record.replay_from = page.next,
+        }
+        if is_last {
+            self.mqtt.replays.finish(member);
         }
         self.hand_out_fresh(effects);
     }
 
-    /// The copies of a page, and the topic at which the next one starts.
-    fn read_page(&self, member: Member) -> (Vec<Copied>, Option<String>) {
-        let (session, subscription) = (
-            &self.mqtt.sessions[member.0],
-            self.mqtt.subscription(member),
-        );
-        let (record, pattern) = (&subscription.record, &subscription.pattern);
-        let (Some(queue), Some(from)) = (session.queue, record.replay_from.as_deref()) else {
-            return (Vec::new(), None);
+    fn may_replay(&self, member: Member, name: &str) -> bool {
+        let rights = self.mqtt.sessions[member.0].rights.as_deref();
+        !self.mqtt.replaying(member).record.hides(name)
+            && rights.is_none_or(|rights| may_read(rights, topic(name)))
+    }
+
+    fn queue_retained(
+        &mut self,
+        member: Member,
+        (name, message): (&str, Message),
+        effects: &mut Vec<Effect>,
+    ) {
+        let session = &self.mqtt.sessions[member.0];
+        let (Some(queue), Some(mut copy)) = (session.queue, self.retained_copy(name, message))
+        else {
+            return;
         };
-        let rights = session.rights.as_deref();
-        let page = self.mqtt.retained.page(pattern, from, |name| {
-            !record.hides(name) && rights.is_none_or(|rights| may_read(rights, topic(name)))
-        });
-        let copies = page.messages.into_iter().filter_map(|(name, message)| {
-            let mut copy = self.retained_copy(&name, message)?;
-            let mut fields = numbered(record.fields(qos_of(&copy), false));
-            fields.retain = true;
-            let is_stored = session.record.is_persistent && fields.qos > 0 && copy.persistent;
-            mark_copy(&mut copy, fields, is_stored);
-            Some(Copied::new(Target::Queue(queue), copy))
-        });
-        (copies.collect(), page.next)
+        let record = &self.mqtt.replaying(member).record;
+        let mut fields = numbered(record.fields(qos_of(&copy), false));
+        fields.retain = true;
+        let is_stored = session.record.is_persistent && fields.qos > 0 && copy.persistent;
+        mark_copy(&mut copy, fields, is_stored);
+        let sequence = self.feeds[queue].next;
+        self.mqtt.replays.note_queued(member.0, sequence);
+        self.publish_to(None, Copied::new(Target::Queue(queue), copy), effects);
+    }
+
+    /// Queues the message that a topic is about to lose, for the replays that have not reached it. A page would
+    /// have the new message, which would then precede the older live ones that are being held.
+    fn replay_before_replacement(&mut self, name: &str, effects: &mut Vec<Effect>) {
+        let bytes = cost(name.len() + self.mqtt.retained.get(name).map_or(0, Encoded::len));
+        for member in self.mqtt.index.find(name) {
+            let from = self.mqtt.subscription(member).record.replay_from.as_deref();
+            if from.is_some_and(|from| from <= name)
+                && !self.is_batch_full()
+                && self.may_replay(member, name)
+                && self.mqtt.replays.queue_early(member, name, bytes)
+                && let Some(message) = self.mqtt.retained.get(name).map(Encoded::decode)
+            {
+                self.queue_retained(member, (name, message), effects);
+            }
+        }
+    }
+
+    /// Takes the next message of a queue if it has to wait behind retained messages. Returns whether it did.
+    pub(in crate::broker) fn hold_live(&mut self, queue: Key<Feed>, to: Key<Subscription>) -> bool {
+        let connection = self.clients.subscriptions[to].connection;
+        let session = self.clients.connections[connection].mqtt;
+        let Some(key) = session.filter(|key| self.mqtt.sessions[*key].queue == Some(queue)) else {
+            return false;
+        };
+        if self.release_live(key) {
+            return true;
+        }
+        let feed = &mut self.feeds[queue];
+        let next = feed.ready(Lane::All);
+        if !next.is_some_and(|next| self.mqtt.replays.must_hold(key, next.sequence)) {
+            return false;
+        }
+        let entry = feed.take(Lane::All, &mut self.memory);
+        self.mqtt.replays.keep(key, entry.expect("it was ready"));
+        true
+    }
+
+    /// Returns the held messages of a session to its queue if their wait is over, and says whether there were any.
+    fn release_live(&mut self, key: Key<Session>) -> bool {
+        let Some(queue) = self.mqtt.sessions[key].queue else {
+            return false;
+        };
+        if !self.mqtt.replays.contains(key) {
+            return false;
+        }
+        if !self.wants_page(key) {
+            self.mqtt.replays.note_progress(key, self.now_ms);
+        }
+        let held = (self.mqtt.replays).release(key, &self.feeds[queue], self.now_ms);
+        self.return_held(queue, held)
+    }
+
+    fn end_hold_if_due(&mut self, key: Key<Session>, effects: &mut Vec<Effect>) {
+        if self.release_live(key)
+            && let Some(queue) = self.mqtt.sessions[key].queue
+        {
+            self.dispatch(queue, effects);
+        }
+    }
+
+    /// Returns whether there were any.
+    pub(super) fn return_held(&mut self, queue: Key<Feed>, held: Vec<Entry>) -> bool {
+        let is_any = !held.is_empty();
+        for entry in held {
+            self.feeds[queue].give_back(entry, &mut self.memory);
+        }
+        self.note_idle(queue);
+        is_any
     }
 
     /// Completes a message of a page for delivery. `None` if it has expired.

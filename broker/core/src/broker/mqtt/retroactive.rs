@@ -5,7 +5,6 @@ use std::sync::Arc;
 use prost::Message as _;
 use replicamq_proto::store::v1::Message;
 
-use super::retained::PAGES_MAX;
 use super::subscribe::topic;
 use crate::api::address::DestinationKind;
 use crate::api::effect::Effect;
@@ -19,6 +18,9 @@ use crate::state::entry::{Entry, Held};
 use crate::state::mqtt::retained::Cursor;
 use crate::state::topic::{Publication, Topic};
 use crate::util::slab::Key;
+
+/// The pages that one tick gives out.
+const PAGES_MAX: usize = 4;
 
 impl Broker {
     /// Starts the replay for a new subscription. Its wildcards also match topics that were deleted as unused.

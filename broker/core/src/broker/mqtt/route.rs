@@ -1,12 +1,17 @@
 //! Finds the sessions and groups that get a topic message, and makes their copies.
+//!
+//! A send to very many sessions waits while a [`Listing`] makes their copies in steps. It then runs again, and stages them.
 
 use replicamq_proto::store::v1::{Message, MqttFields};
 
 use super::subscribe::{may_share, topic};
 use crate::api::address::ADVISORIES;
+use crate::api::command::Send;
 use crate::broker::Broker;
 use crate::broker::access::may_read;
+use crate::broker::deferred::{Task, TaskOwner};
 use crate::broker::inbound::route::Route;
+use crate::broker::transactions::staging::fan_out::{append_copy, outline};
 use crate::compatibility::Difference;
 use crate::keyspace::mqtt::SubscriptionRecord;
 use crate::message::primitive::Primitive;
@@ -18,14 +23,21 @@ use crate::state::discard::DiscardReason;
 use crate::state::mqtt::{Group, Member, Session};
 use crate::state::queue::feed::Feed;
 use crate::state::topic::Topic;
-use crate::state::transaction::{Copied, Target};
+use crate::state::transaction::{Copied, ListedCopies, Target};
 use crate::util::slab::Key;
+use crate::util::work;
 
 /// The property by which a JMS or STOMP producer chooses a QoS, as in ActiveMQ.
 const QOS_PROPERTY: &str = "ActiveMQ.MQTT.QoS";
 
 /// Marks a copy that gets its packet id when it enters its queue.
 const PACKET_ID_PENDING: u32 = 1;
+
+/// The subscriptions that one step of a listing looks at.
+const LISTED_MAX: usize = 500;
+
+/// A finished listing is void after this time.
+const LISTING_MS_MAX: u64 = 1_000;
 
 /// A copy that a send will make for an MQTT queue.
 #[derive(Debug)]
@@ -117,7 +129,7 @@ pub(super) fn numbered(mut fields: MqttFields) -> MqttFields {
 }
 
 /// A message as far as routing depends on it.
-#[derive(Clone, Copy)]
+#[derive(Debug, Clone, Copy)]
 struct Published {
     topic: Key<Topic>,
     qos: u32,
@@ -127,7 +139,156 @@ struct Published {
     from: Option<Key<Session>>,
 }
 
+/// The copies of one send for very many sessions.
+#[derive(Debug)]
+pub(in crate::broker) struct Listing {
+    sender: Key<Connection>,
+    send: Send,
+    published: Published,
+    /// The part of the message that the copies are made from.
+    outline: Message,
+    /// The subscriptions that matched at the start and have yet to be looked at, in order.
+    members: Vec<Member>,
+    copies: ListedCopies,
+    /// The part at which the listing stopped, because the send has to wait for one of its queues.
+    blocked: Option<Route>,
+    finished_ms: u64,
+}
+
+impl Listing {
+    pub(super) fn is_stale(&self, now_ms: u64) -> bool {
+        now_ms.abs_diff(self.finished_ms) > LISTING_MS_MAX
+    }
+}
+
 impl Broker {
+    fn published(
+        &self,
+        topic: Key<Topic>,
+        message: &Message,
+        sender: Option<Key<Connection>>,
+    ) -> Published {
+        Published {
+            topic,
+            qos: qos_of(message),
+            retain: is_retained(message),
+            is_recovered: is_recovered(message),
+            from: sender.and_then(|key| self.clients.connections[key].mqtt),
+        }
+    }
+
+    /// For a send to very many sessions, adds their copies to its route, or returns what it has to wait for.
+    pub(in crate::broker) fn list_sessions(
+        &mut self,
+        sender: Key<Connection>,
+        route: &mut Route,
+        send: &Send,
+    ) -> Option<(Target, Place)> {
+        let Target::Topic(topic) = route.target else {
+            return None;
+        };
+        let name = &self.topics[topic].record.name;
+        let is_plain = route.others.is_empty()
+            && !route.is_redirected
+            && route.temporary.is_none()
+            && send.transaction.is_none()
+            && send.schedule.is_none();
+        if !is_plain
+            || self.mqtt.index.count(name) <= self.limits.fan_out_subscriptions
+            || name.starts_with(ADVISORIES)
+            || self.network.retries(sender)
+            || self.is_repetition(send)
+        {
+            return None;
+        }
+        let earlier = self.staging.listed_fan_out().map(|it| (route.target, it));
+        if let Some(awaited) = earlier.or_else(|| self.full_for_send(route, send)) {
+            return Some(awaited);
+        }
+        let listed = self.dispatcher.listed.take();
+        let is_own =
+            |it: &Listing| (it.sender, it.published.topic) == (sender, topic) && it.send == *send;
+        if let Some(listing) = listed.filter(|it| is_own(it)) {
+            let Some(mut blocked) = listing.blocked else {
+                route.listed = Some(Box::new(listing.copies));
+                return None;
+            };
+            blocked.sessions.retain(|copy| self.is_known(copy.target()));
+            if let Some(awaited) = self.full_for_send(&blocked, send) {
+                return Some(awaited);
+            }
+        }
+        let mut outline = outline(&send.message);
+        let mut arrived = send.message.clone();
+        self.set_arrival(&mut arrived);
+        outline.timestamp_ms = arrived.timestamp_ms;
+        let listing = Listing {
+            sender,
+            send: send.clone(),
+            published: self.published(topic, &send.message, Some(sender)),
+            outline,
+            members: self.mqtt.index.find(name),
+            copies: ListedCopies::default(),
+            blocked: None,
+            finished_ms: 0,
+        };
+        let task = Task::List(Box::new(listing));
+        self.dispatcher.deferred.push(TaskOwner::Listing, task);
+        let number = self.staging.reserve_number();
+        self.staging.listing = Some(number);
+        Some((route.target, Place::Release(number)))
+    }
+
+    /// Lists the next sessions. After the last, the sends that wait for the listing run again.
+    pub(in crate::broker) fn continue_listing(&mut self, mut listing: Box<Listing>) {
+        let is_wanted = self.topics.get(listing.published.topic).is_some()
+            && self.clients.connections.get(listing.sender).is_some();
+        if is_wanted {
+            self.list_part(&mut listing);
+            if !listing.members.is_empty() && listing.blocked.is_none() {
+                return (self.dispatcher.deferred).push(TaskOwner::Listing, Task::List(listing));
+            }
+            listing.finished_ms = self.now_ms;
+            self.dispatcher.listed = Some(listing);
+        }
+        if let Some(number) = self.staging.listing.take() {
+            self.flow.free(Place::Release(number));
+        }
+    }
+
+    fn list_part(&mut self, listing: &mut Listing) {
+        let all = &mut listing.members;
+        // The subscriptions of a session stay together.
+        let first = all[all.len().saturating_sub(LISTED_MAX)].0;
+        let mut members = all.split_off(all.partition_point(|it| it.0 < first));
+        work::charge(members.len() as u64 * work::MESSAGE);
+        members.retain(|(session, number)| {
+            let session = self.mqtt.sessions.get(*session);
+            session.is_some_and(|it| it.subscriptions.contains_key(number))
+        });
+        let mut part = Route::to(Target::Topic(listing.published.topic), Vec::new());
+        let message = &listing.send.message;
+        self.match_sessions((listing.published, message), &members, &mut part.sessions);
+        part.sessions
+            .retain_mut(|copy| self.admits_copy(copy, message));
+        if self.full_for_send(&part, &listing.send).is_some() {
+            listing.blocked = Some(part);
+            return;
+        }
+        let mut encoded = Vec::new();
+        for copy in part.sessions {
+            listing.copies.queues.insert(copy.queue);
+            let copy = self.copy_for_session(copy, &listing.outline, true);
+            append_copy(
+                &self.difference(copy, &listing.outline).message,
+                &mut encoded,
+            );
+        }
+        if !encoded.is_empty() {
+            listing.copies.parts.push(encoded);
+        }
+    }
+
     /// Adds the MQTT queues that get a message to its route. `sender` is the connection that publishes it.
     pub(in crate::broker) fn route_to_sessions(
         &mut self,
@@ -138,7 +299,6 @@ impl Broker {
         if self.mqtt.subscriptions == 0 || route.temporary.is_some() {
             return;
         }
-        let from = sender.and_then(|key| self.clients.connections[key].mqtt);
         for target in std::iter::once(&route.target).chain(&route.others) {
             let Target::Topic(topic) = *target else {
                 continue;
@@ -147,15 +307,13 @@ impl Broker {
             if name.starts_with(ADVISORIES) {
                 continue;
             }
-            let published = Published {
-                topic,
-                qos: qos_of(message),
-                retain: is_retained(message),
-                is_recovered: is_recovered(message),
-                from,
-            };
+            let published = self.published(topic, message, sender);
             let groups = self.mqtt.group_index.find(name);
-            self.match_sessions(published, message, &mut route.sessions);
+            if route.listed.is_none() {
+                let members = self.mqtt.index.find(name);
+                work::charge(members.len() as u64 * work::MESSAGE);
+                self.match_sessions((published, message), &members, &mut route.sessions);
+            }
             if self.topics[topic].withholds(message, || None) {
                 continue;
             }
@@ -170,18 +328,17 @@ impl Broker {
 
     /// Whether the filter of any MQTT subscription matches a topic.
     pub(in crate::broker) fn has_mqtt_subscription(&self, name: &str) -> bool {
-        !(self.mqtt.index.find(name).is_empty() && self.mqtt.group_index.find(name).is_empty())
+        self.mqtt.index.count(name) + self.mqtt.group_index.count(name) > 0
     }
 
     /// A session gets one copy, with the highest QoS and all identifiers of its matching subscriptions.
     fn match_sessions(
         &self,
-        published: Published,
-        message: &Message,
+        (published, message): (Published, &Message),
+        members: &[Member],
         copies: &mut Vec<SessionCopy>,
     ) {
         let name = &*self.topics[published.topic].record.name;
-        let members = self.mqtt.index.find(name);
         for members in members.chunk_by(|one, other| one.0 == other.0) {
             let key = members[0].0;
             let session = &self.mqtt.sessions[key];
@@ -222,7 +379,7 @@ impl Broker {
     fn match_group(&self, key: Key<Group>, published: Published) -> Option<SessionCopy> {
         let (mqtt, name) = (&self.mqtt, &self.topics[published.topic].record.name);
         let group = &mqtt.groups[key];
-        let first = mqtt.subscription(*group.members.front()?);
+        let first = mqtt.subscription(*group.members.first()?);
         if published.is_recovered || first.record.hides(name) {
             return None;
         }

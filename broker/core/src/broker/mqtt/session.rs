@@ -22,12 +22,19 @@ use crate::util::slab::Key;
 const GRACE_MS_MIN: u64 = 5_000;
 const GRACE_MS_MAX: u64 = 20_000;
 
-/// Timers that one tick handles.
-const TIMERS_MAX: usize = 2_000;
+/// The masters that wait for one lost client. The second covers a failover during the wait of the first, and without
+/// a limit a broker that restarts often would never end the session.
+const GRACES_MAX: u32 = 2;
+
+/// The timers that one tick sets. Each subscription of their sessions counts too.
+const SCHEDULED_MAX: usize = 2_000;
+
+/// The work of one tick on due timers: each counts, as do the subscriptions that it removes and the copies of its will.
+const TIMER_WORK_MAX: usize = 1_000;
 
 impl Session {
     fn after(&self, ms: u64) -> u64 {
-        let due_ms = self.record.left_ms.saturating_add(ms);
+        let due_ms = self.left_ms().saturating_add(ms);
         due_ms.max(self.grace_until_ms.unwrap_or(0))
     }
 
@@ -37,7 +44,28 @@ impl Session {
         let chosen_ms = (seconds != NEVER_EXPIRES).then(|| u64::from(seconds) * 1_000);
         let policy_ms = (self.forget_after_ms != 0).then_some(self.forget_after_ms);
         let ms = chosen_ms.into_iter().chain(policy_ms).min()?;
-        self.connection.is_none().then(|| self.after(ms))
+        (self.connection.is_none() && !self.is_restored).then(|| self.after(ms))
+    }
+
+    fn has_expired(&self, now_ms: u64) -> bool {
+        self.ends_ms().is_some_and(|due_ms| due_ms <= now_ms)
+    }
+
+    /// Starts the wait for a client that was connected to an earlier master. Returns whether the record changed.
+    fn await_client(&mut self, restored_ms: u64) -> bool {
+        let record = &mut self.record;
+        if record.left_ms != 0 {
+            return false;
+        }
+        if record.lost_ms == 0 {
+            record.lost_ms = restored_ms;
+        }
+        let waits = record.graces < GRACES_MAX;
+        record.graces += u32::from(waits);
+        let from_ms = if waits { restored_ms } else { record.lost_ms };
+        let wait_ms = (u64::from(record.keep_alive_s) * 1_500).clamp(GRACE_MS_MIN, GRACE_MS_MAX);
+        self.grace_until_ms = Some(from_ms.saturating_add(wait_ms));
+        waits
     }
 
     pub(super) fn released_in_order(&self) -> Vec<u16> {
@@ -61,13 +89,21 @@ impl Broker {
     ) -> Result<Safe, Refusal> {
         let client_id = self.clients.connections[connection].client_id.clone();
         let client_id = client_id.ok_or(Refusal::ClientIdMissing)?;
-        self.arm_restored();
+        self.schedule_sessions(1);
         if let Some(key) = self.mqtt.by_client_id.get(&client_id).copied() {
-            self.run_timer(key, effects);
+            self.set_timer(key);
+            if self.mqtt.sessions[key].has_expired(self.now_ms) {
+                self.end_session(key, effects);
+            } else {
+                self.run_timer(key, effects);
+            }
         }
         let known = self.mqtt.by_client_id.get(&client_id).copied();
         self.check_open(connection, known, &open, effects)?;
         let will = open.will.map(|will| self.will_record(connection, will));
+        if let Some(will) = &will {
+            self.cancel_lost_will(connection, known, will);
+        }
 
         let resumed = known.and_then(|key| self.resume_or_end(key, open.clean_start, effects));
         let key = resumed.unwrap_or_else(|| {
@@ -80,11 +116,13 @@ impl Broker {
         });
         self.clients.connections[connection].mqtt = Some(key);
         self.update_quota_usage(connection);
+        self.mqtt.set_connection(key, Some(connection));
+        self.resume_replays(key);
         let session = &mut self.mqtt.sessions[key];
-        session.connection = Some(connection);
         session.grace_until_ms = None;
         session.packet_bytes_max = usize::MAX;
         session.record.left_ms = 0;
+        (session.record.lost_ms, session.record.graces) = (0, 0);
         session.record.expiry_s = open.expiry_s;
         session.record.keep_alive_s = open.keep_alive_s.into();
         if let Some(will) = &will {
@@ -185,6 +223,35 @@ impl Broker {
         })
     }
 
+    /// Takes a new connection for the return of one client that an earlier master lost, if their wills are alike.
+    fn cancel_lost_will(
+        &mut self,
+        connection: Key<Connection>,
+        known: Option<Key<Session>>,
+        will: &WillRecord,
+    ) {
+        // A known client cancels its own will, unless another connection has done that.
+        let own = known.map(|key| &self.mqtt.sessions[key]);
+        if own.is_some_and(|own| own.will.is_some() || own.grace_until_ms.is_none()) {
+            return;
+        }
+        let (will, mqtt) = (&will.message, &self.mqtt);
+        let rights = self.clients.connections[connection].rights.as_deref();
+        if let Some(key) = mqtt.lost_wills.cancelled_by(will, &mqtt.sessions)
+            && rights.is_none_or(|it| self.authorize_write(it, &will.destination, true).is_ok())
+        {
+            self.take_will(key);
+        }
+    }
+
+    fn resume_replays(&mut self, key: Key<Session>) {
+        let all = self.mqtt.sessions[key].subscriptions.iter();
+        let replaying = all.filter(|(_, one)| one.record.replay_from.is_some());
+        for number in replaying.map(|(number, _)| *number).collect::<Vec<_>>() {
+            self.begin_replay((key, number));
+        }
+    }
+
     /// Returns the session if the new connection continues it.
     fn resume_or_end(
         &mut self,
@@ -242,13 +309,12 @@ impl Broker {
 
     /// Applies new permission rules and policies to the sessions without a connection.
     pub(in crate::broker) fn recheck_offline_sessions(&mut self) {
-        self.arm_restored();
-        for key in self.mqtt.by_client_id.values().copied().collect::<Vec<_>>() {
-            let session = &mut self.mqtt.sessions[key];
+        self.mqtt.unscheduled = self.mqtt.sessions.iter().map(|(key, _)| key).collect();
+        let permissions = &self.limits.permissions;
+        for key in &self.mqtt.unscheduled {
+            let session = &mut self.mqtt.sessions[*key];
             if session.connection.is_none() {
-                let principal = session.principal();
-                session.rights = self.limits.permissions.rights_of(principal.as_ref());
-                self.set_timer(key);
+                session.rights = permissions.rights_of(session.principal().as_ref());
             }
         }
     }
@@ -292,8 +358,13 @@ impl Broker {
     ) {
         self.mqtt.wake(key);
         self.mqtt.withheld.remove(&key);
+        self.mqtt.set_connection(key, None);
+        let held = self.mqtt.replays.remove(key);
+        if let Some(queue) = self.mqtt.sessions[key].queue {
+            self.return_held(queue, held);
+            self.feeds[queue].shrink_if_idle(self.now_ms);
+        }
         let session = &mut self.mqtt.sessions[key];
-        session.connection = None;
         session.credit = 0;
         session.record.left_ms = self.now_ms;
         if session.record.expiry_s > 0 {
@@ -316,6 +387,12 @@ impl Broker {
     }
 
     pub(super) fn set_timer(&mut self, key: Key<Session>) {
+        let session = &mut self.mqtt.sessions[key];
+        if std::mem::take(&mut session.is_restored)
+            && session.await_client(*self.mqtt.restored_ms.get_or_insert(self.now_ms))
+        {
+            self.put_session(key);
+        }
         let forget_after_ms = self.forget_session_after(&self.mqtt.sessions[key]);
         let session = &mut self.mqtt.sessions[key];
         session.forget_after_ms = forget_after_ms;
@@ -326,40 +403,46 @@ impl Broker {
         self.mqtt.timers.extend(due_ms.map(|due_ms| (due_ms, key)));
     }
 
-    pub(super) fn arm_restored(&mut self) {
-        for key in std::mem::take(&mut self.mqtt.restored) {
-            let Some(session) = self.mqtt.sessions.get_mut(key) else {
-                continue;
-            };
-            if session.record.left_ms == 0 {
-                let wait_ms = u64::from(session.record.keep_alive_s) * 1_500;
-                let wait_ms = wait_ms.clamp(GRACE_MS_MIN, GRACE_MS_MAX);
-                session.record.left_ms = self.now_ms;
-                session.grace_until_ms = Some(self.now_ms.saturating_add(wait_ms));
+    /// Sets the timers of the next unscheduled sessions.
+    fn schedule_sessions(&mut self, work_max: usize) {
+        let mut work = 0;
+        while work < work_max
+            && let Some(key) = self.mqtt.unscheduled.pop()
+        {
+            work += 1;
+            if let Some(session) = self.mqtt.sessions.get(key) {
+                work += session.subscriptions.len();
+                self.set_timer(key);
             }
-            self.set_timer(key);
         }
     }
 
     pub(super) fn run_session_timers(&mut self, effects: &mut Vec<Effect>) {
-        self.arm_restored();
-        for _ in 0..TIMERS_MAX {
-            match self.mqtt.timers.first() {
-                Some(&(due_ms, key)) if due_ms <= self.now_ms && !self.is_batch_full() => {
-                    self.run_timer(key, effects);
-                }
-                Some(_) | None => return,
-            }
+        self.schedule_sessions(SCHEDULED_MAX);
+        let mut work = 0;
+        while work < TIMER_WORK_MAX
+            && !self.is_batch_full()
+            && let Some(&(due_ms, key)) = self.mqtt.timers.first()
+            && due_ms <= self.now_ms
+        {
+            let (enqueued, subscriptions) = (self.traffic.enqueued, self.mqtt.subscriptions);
+            self.run_timer(key, effects);
+            let copies = self.traffic.enqueued.saturating_sub(enqueued);
+            work += 1 + subscriptions - self.mqtt.subscriptions;
+            work += usize::try_from(copies).unwrap_or(TIMER_WORK_MAX);
         }
     }
 
-    /// Does whatever is due for a session, which may end it.
+    /// Does whatever is due for a session, which may end it. One with very many subscriptions ends in several ticks.
     fn run_timer(&mut self, key: Key<Session>, effects: &mut Vec<Effect>) {
-        let (session, now_ms) = (&self.mqtt.sessions[key], self.now_ms);
-        if session.ends_ms().is_some_and(|due_ms| due_ms <= now_ms) {
-            self.end_session(key, effects);
-            return;
+        let now_ms = self.now_ms;
+        if self.mqtt.sessions[key].has_expired(now_ms) {
+            if self.mqtt.sessions[key].subscriptions.len() <= TIMER_WORK_MAX {
+                return self.end_session(key, effects);
+            }
+            self.remove_subscriptions(key, TIMER_WORK_MAX, effects);
         }
+        let session = &self.mqtt.sessions[key];
         if session.will_ms().is_some_and(|due_ms| due_ms <= now_ms) {
             self.publish_will(key, effects);
         }
@@ -370,6 +453,7 @@ impl Broker {
         let session = &mut self.mqtt.sessions[key];
         let will = session.will.take()?;
         self.mqtt.will_bytes -= will.encoded_len();
+        self.mqtt.lost_wills.remove(key, &will.message);
         self.outbox.encoder.delete(&Part::Will.key(session.number));
         Some(will)
     }
@@ -398,12 +482,16 @@ impl Broker {
         self.outbox.urge();
     }
 
-    /// Deletes a session without a connection, and publishes its will.
-    pub(super) fn end_session(&mut self, key: Key<Session>, effects: &mut Vec<Effect>) {
-        let numbers = self.mqtt.sessions[key].subscriptions.keys().copied();
-        for number in numbers.collect::<Vec<_>>() {
+    fn remove_subscriptions(&mut self, key: Key<Session>, most: usize, effects: &mut Vec<Effect>) {
+        let numbers = self.mqtt.sessions[key].subscriptions.keys().take(most);
+        for number in numbers.copied().collect::<Vec<_>>() {
             self.remove_subscription((key, number), effects);
         }
+    }
+
+    /// Deletes a session without a connection, and publishes its will.
+    pub(super) fn end_session(&mut self, key: Key<Session>, effects: &mut Vec<Effect>) {
+        self.remove_subscriptions(key, usize::MAX, effects);
         self.publish_will(key, effects);
         let session = self.mqtt.sessions.remove(key).expect("it was just used");
         self.mqtt.by_client_id.remove(&session.record.client_id);

@@ -1,6 +1,6 @@
 //! The subscriptions of sessions, and the groups that shared ones form.
 
-use std::collections::VecDeque;
+use std::collections::BTreeSet;
 
 use prost::Message as _;
 
@@ -55,6 +55,7 @@ impl Broker {
         }
         self.ensure_session_queue(key, effects);
         let replays = filter.share.is_none()
+            && self.mqtt.retained.len() > 0
             && match options.retain_handling {
                 RetainHandling::Always => true,
                 RetainHandling::IfNew => known.is_none(),
@@ -81,7 +82,11 @@ impl Broker {
         record.identifier = options.identifier;
         if replays {
             record.replay_from = Some(String::new());
-            self.replay_page(member, effects);
+            self.begin_replay(member);
+            // One SUBSCRIBE can have thousands of filters, whose first pages must not all be queued at once.
+            if self.wants_page(key) {
+                self.replay_page(member, effects);
+            }
         }
         self.attach_group(member, effects);
         Ok(self.put_subscription(member))
@@ -169,7 +174,10 @@ impl Broker {
             self.mqtt.index.insert(&pattern, member);
         }
         if record.replay_from.is_some() {
-            self.mqtt.replays.insert(member);
+            self.begin_replay(member);
+        }
+        if self.mqtt.sessions[member.0].connection.is_some() {
+            self.mqtt.connected.insert(&pattern, member);
         }
         self.mqtt.subscriptions += 1;
         self.mqtt.levels += levels(&record.pattern);
@@ -208,14 +216,14 @@ impl Broker {
             };
             let key = self.mqtt.groups.insert(Group {
                 queue,
-                members: VecDeque::new(),
+                members: BTreeSet::new(),
             });
             self.mqtt.groups_by_filter.insert(filter, key);
             self.mqtt.group_index.insert(pattern, key);
             key
         });
         let group = &mut self.mqtt.groups[key];
-        group.members.push_back(member);
+        group.members.insert(member);
         let queue = Target::Queue(group.queue);
         self.address(queue).name.clone_into(&mut record.queue);
         key
@@ -254,13 +262,15 @@ impl Broker {
         mqtt.subscriptions -= 1;
         mqtt.levels -= levels(&filter.pattern);
         mqtt.long_filter_bytes -= long_bytes(&filter.pattern);
-        mqtt.replays.remove(&member);
+        mqtt.connected.remove(&subscription.pattern, member);
         let Some(key) = subscription.group else {
             mqtt.index.remove(&subscription.pattern, member);
+            mqtt.replays.unsubscribed(member, subscription);
             return safe;
         };
+        mqtt.replays.finish(member);
         let group = &mut mqtt.groups[key];
-        group.members.retain(|other| *other != member);
+        group.members.remove(&member);
         if group.members.is_empty() {
             let queue = group.queue;
             mqtt.groups.remove(key);

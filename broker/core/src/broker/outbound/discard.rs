@@ -141,6 +141,7 @@ impl Broker {
             }),
         };
         if prepared.targets().all(|(target, _)| is_unheard(target))
+            && !prepared.has_listed()
             && !is_retained(&prepared.message)
         {
             let removal = Removal::new(DiscardReason::NoSubscriber);
@@ -160,16 +161,17 @@ impl Broker {
             let owner = &self.feeds[key].owner;
             matches!(owner, Owner::Shared(shared) if wants(shared.selector.as_deref(), message))
         };
-        prepared.targets().any(|(target, _)| match target {
-            Target::Queue(_) => true,
-            Target::Topic(key) => {
-                let topic = &self.topics[key];
-                let mut subscribers = topic.subscribers.candidates(message);
-                self.is_wanted(key, message)
-                    || subscribers.any(|it| self.clients.subscriptions[it].wants(message))
-                    || topic.shared.candidates(message).any(is_shared_for)
-            }
-        })
+        prepared.has_listed()
+            || prepared.targets().any(|(target, _)| match target {
+                Target::Queue(_) => true,
+                Target::Topic(key) => {
+                    let topic = &self.topics[key];
+                    let mut subscribers = topic.subscribers.candidates(message);
+                    self.is_wanted(key, message)
+                        || subscribers.any(|it| self.clients.subscriptions[it].wants(message))
+                        || topic.shared.candidates(message).any(is_shared_for)
+                }
+            })
     }
 
     /// Counts the copies of topic messages that end with a subscription.

@@ -42,6 +42,8 @@ pub(in crate::broker) struct Dispatcher {
     /// Those who wait until they are drained, and may be now.
     pub(in crate::broker) drains: BTreeSet<Key<Subscription>>,
     pub(in crate::broker) deferred: Deferred,
+    /// A finished listing of MQTT sessions, until its send runs again.
+    pub(in crate::broker) listed: Option<Box<crate::broker::mqtt::Listing>>,
     pub(super) gathering: Gathering,
     pub(in crate::broker) spreading: super::gather::Spreading,
     /// How many consumers have joined queues with `strict_order_dispatch`.
@@ -154,6 +156,7 @@ impl Broker {
                     self.consume(key, &entry, Removal::new(DiscardReason::Failover));
                 }
             }
+            Next::Deliver if !self.mqtt.replays.is_empty() && self.hold_live(key, turn) => {}
             Next::Deliver => return self.hand_to(key, lane, turn, effects),
         }
         true
@@ -315,7 +318,10 @@ impl Broker {
     /// What others met before the owners of its groups did may be for those now.
     fn hand_out_early(&mut self, key: Key<Feed>, effects: &mut Vec<Effect>) -> bool {
         let mut is_any = false;
-        for owner in self.feeds[key].groups.take_early() {
+        let Some(groups) = self.feeds[key].groups.used() else {
+            return false;
+        };
+        for owner in groups.take_early() {
             is_any |= self.hand_out_held(key, owner, effects);
         }
         is_any

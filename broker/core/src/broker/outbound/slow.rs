@@ -80,10 +80,13 @@ impl Broker {
         // All of them go first, or they would get what the others had.
         let (mut feeds, mut connections) = (BTreeSet::new(), BTreeSet::new());
         let mut closing = BTreeSet::new();
-        for (key, abort) in late {
+        for (key, mut abort) in late {
             let connection = self.clients.subscriptions[key].connection;
             connections.insert(connection);
-            closing.extend(abort.closes_connection.then_some(connection));
+            // MQTT cannot end one consumer, and a client that has stopped reading would not notice the refusal.
+            let is_mqtt = self.clients.connections[connection].mqtt.is_some();
+            abort.closes_connection &= !is_mqtt;
+            closing.extend((abort.closes_connection || is_mqtt).then_some(connection));
             feeds.append(&mut self.cut_off(key, abort, effects));
         }
         for key in closing {
@@ -149,7 +152,7 @@ impl Broker {
             if seen.0 != delay.progress {
                 *seen = new;
             }
-            if self.now_ms.saturating_sub(seen.1) >= delay.after_ms {
+            if self.now_ms.saturating_sub(seen.1) >= delay.policy.abort_slow_after_ms {
                 late.push((key, delay));
             }
         }
@@ -165,9 +168,9 @@ impl Broker {
             let refusal = Refusal::KeptTooLong {
                 subscription: self.clients.subscriptions[key].id,
                 destination: self.address(target).to_string(),
-                after_ms: delay.after_ms,
+                after_ms: delay.policy.abort_slow_after_ms,
             };
-            (key, Abort::new(refusal, self.policy_of(target)))
+            (key, Abort::new(refusal, &delay.policy))
         });
         blamed.collect()
     }
@@ -180,7 +183,7 @@ impl Broker {
         effects: &mut Vec<Effect>,
     ) -> BTreeSet<Key<Feed>> {
         let connection = &self.clients.connections[self.clients.subscriptions[key].connection];
-        let id = connection.id;
+        let (id, is_mqtt) = (connection.id, connection.mqtt.is_some());
         if connection.behavior.logs_aborted_consumers || abort.closes_connection {
             // Others' connections end with it, and the log says why.
             effects.push(Effect::Note(Note::CutOff {
@@ -191,6 +194,10 @@ impl Broker {
         // A failover client would not restore a consumer that it was told to close.
         if !abort.closes_connection {
             self.refuse(id, (None, abort.refusal), effects);
+        }
+        if is_mqtt {
+            // The end of its connection follows, and settles its QoS 0 deliveries first.
+            return BTreeSet::new();
         }
         self.end_subscription(key)
     }

@@ -143,7 +143,11 @@ impl Harness {
 
     pub(super) fn step(&mut self, connection: ConnectionId, command: Command) {
         let next = (connection, &command);
-        while self.continues && self.audit(|it, now_ms, out| it.postpones(next, now_ms, out)) {}
+        // The end of a waiting connection may be postponed until a commit, which only the test can cause.
+        while self.continues
+            && self.audit(|it, now_ms, out| it.postpones(next, now_ms, out))
+            && !self.waiting.contains_key(&connection)
+        {}
         self.audit(|it, now_ms, out| it.step(connection, command, now_ms, out));
     }
 

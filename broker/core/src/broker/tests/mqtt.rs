@@ -3,7 +3,9 @@
 mod access;
 mod burst;
 mod exactly_once;
+mod failover;
 mod fan_out;
+mod fleet;
 mod limits;
 mod network;
 mod random;
@@ -11,6 +13,8 @@ mod retained;
 mod share_ledger;
 mod shared;
 mod site;
+mod slow;
+mod snapshot;
 
 use std::sync::Arc;
 

@@ -42,6 +42,8 @@ pub(in crate::broker) struct Staging {
     pub(in crate::broker) bytes: u64,
     /// Committed transactions that are being published, oldest first.
     releases: VecDeque<Release>,
+    /// The number under which sends wait while the recipients of a fan-out are being listed.
+    pub(in crate::broker) listing: Option<u64>,
     is_reading: bool,
     /// The command in progress has committed the last of `releases`.
     has_new_release: bool,
@@ -82,13 +84,13 @@ impl Staging {
     /// The release that sends to `target` must wait for.
     pub(in crate::broker) fn blocking(&self, target: Target) -> Option<Place> {
         let mut releases = self.releases.iter().map(|release| &release.staged);
-        let staged = releases.rfind(|one| one.is_restored || one.targets.contains_key(&target))?;
+        let staged = releases.rfind(|one| one.may_reach(target))?;
         Some(Place::Release(staged.number))
     }
 
     pub(in crate::broker) fn is_releasing(&self, number: u64) -> bool {
         let mut releases = self.releases.iter();
-        releases.any(|release| release.staged.number == number)
+        releases.any(|release| release.staged.number == number) || self.listing == Some(number)
     }
 }
 

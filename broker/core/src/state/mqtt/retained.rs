@@ -17,8 +17,11 @@ const ENTRY_BYTES: usize = 200;
 /// The same for an entry in the index of expiries.
 const EXPIRY_BYTES: usize = 64;
 
-/// A page ends after so many topics were examined, messages were found, or bytes.
-const PAGE_TOPICS_MAX: usize = 20_000;
+/// The work of a message in a page. That of a topic that is passed over is 1.
+const MESSAGE_WORK: usize = 10;
+
+/// A page for a [`Cursor`] ends after so much work. Every page ends after so many messages or bytes.
+const CURSOR_WORK_MAX: usize = 20_000;
 pub(crate) const PAGE_MESSAGES_MAX: usize = 1_000;
 pub(crate) const PAGE_BYTES_MAX: usize = 1 << 20;
 
@@ -29,6 +32,8 @@ pub(crate) struct Page {
     pub(crate) messages: Vec<(String, Message)>,
     /// The topic at which the next page starts, if there is one.
     pub(crate) next: Option<String>,
+    /// The cost of the page, in topics passed over.
+    pub(crate) work: usize,
 }
 
 /// The progress of a subscription to several patterns, which are read one after the other.
@@ -72,7 +77,12 @@ impl Cursor {
         is_wanted: impl Fn(&str) -> bool,
     ) -> Vec<(String, Message)> {
         let is_new = |name: &str| !self.has_passed(name) && is_wanted(name);
-        let page = retained.page(&self.patterns[self.current], &self.from, is_new);
+        let page = retained.page(
+            &self.patterns[self.current],
+            &self.from,
+            CURSOR_WORK_MAX,
+            is_new,
+        );
         self.current += usize::from(page.next.is_none());
         self.from = page.next.unwrap_or_default();
         page.messages
@@ -84,6 +94,10 @@ impl Cursor {
 pub(crate) struct Encoded(Box<[u8]>);
 
 impl Encoded {
+    pub(crate) fn len(&self) -> usize {
+        self.0.len()
+    }
+
     /// The message has an empty destination, and does not pin its external body.
     pub(crate) fn decode(&self) -> Message {
         Message::decode(&*self.0).expect("it was encoded from a message")
@@ -138,11 +152,12 @@ impl Retained {
         &self,
         pattern: &Pattern,
         from: &str,
+        work_max: usize,
         is_wanted: impl Fn(&str) -> bool,
     ) -> Page {
         let (mut page, mut bytes) = (Page::default(), 0);
-        for (examined, (name, encoded)) in self.candidates(pattern, from).enumerate() {
-            if examined >= PAGE_TOPICS_MAX
+        for (name, encoded) in self.candidates(pattern, from) {
+            if page.work >= work_max
                 || page.messages.len() >= PAGE_MESSAGES_MAX
                 || bytes >= PAGE_BYTES_MAX
             {
@@ -152,6 +167,9 @@ impl Retained {
             if pattern.matches(name) && is_wanted(name) {
                 bytes += name.len() + encoded.0.len();
                 page.messages.push((name.to_owned(), encoded.decode()));
+                page.work += MESSAGE_WORK;
+            } else {
+                page.work += 1;
             }
         }
         page

@@ -28,6 +28,7 @@ mod page;
 mod progress;
 mod purge;
 mod read;
+mod shrink;
 mod sieve;
 
 use page::Part;
@@ -296,12 +297,6 @@ impl Backlog {
             Some(gap) => gap.closing = false,
             None => self.window.append(&mut self.behind),
         }
-    }
-
-    /// Whether [`evict`](Self::evict) would free anything.
-    pub(crate) fn is_keeping(&self) -> bool {
-        let mut returned = self.returned.values();
-        self.kept_messages > 0 || returned.any(|entry| entry.held == Held::Stored)
     }
 
     /// The next message to deliver, if it is in memory and committed.

@@ -24,6 +24,7 @@ use crate::state::queue::watermark::Watermark;
 use crate::state::statistics::{Counters, Oldest};
 use crate::state::usage::Usage;
 use crate::util::crowd::Crowd;
+use crate::util::rare::Rare;
 use crate::util::rest::Rest;
 use crate::util::ring::Ring;
 use crate::util::slab::Key;
@@ -63,14 +64,14 @@ pub(crate) struct Feed {
     served: u64,
     /// The lane that had the last message, and how many it has had in its turn.
     streak: (Lane, usize),
-    pub(crate) groups: Groups,
+    pub(crate) groups: Rare<Groups>,
     /// What those with a selector see.
-    pub(crate) views: Views,
+    pub(crate) views: Rare<Views>,
     /// Deleted, and perhaps still read.
-    pub(crate) gone: Gone,
+    pub(crate) gone: Rare<Gone>,
     pub(crate) holes: Holes,
     /// What consumers gave back on purpose.
-    pub(crate) failed: Failed,
+    pub(crate) failed: Rare<Failed>,
     /// Those who wait until they are drained: something may yet come from here.
     pub(crate) drains: BTreeSet<Key<Subscription>>,
     /// Browsers that wait for the commit of messages that were sent before they began.
@@ -146,11 +147,11 @@ impl Feed {
             turns: 0,
             served: 0,
             streak: (Lane::All, 0),
-            groups: Groups::new(is_prioritized),
-            views: Views::new(),
-            gone: Gone::default(),
+            groups: is_prioritized.then(|| Groups::new(true)).into(),
+            views: Rare::default(),
+            gone: Rare::default(),
             holes: Holes::default(),
-            failed: Failed::default(),
+            failed: Rare::default(),
             drains: BTreeSet::new(),
             browsers: BTreeSet::new(),
             dispatched: Watermark::new(dispatched),

@@ -31,6 +31,10 @@ impl Purge {
 }
 
 impl Gone {
+    pub(crate) fn is_blank(&self) -> bool {
+        self.deletions.is_empty() && self.purges.is_empty() && self.reads.is_empty()
+    }
+
     /// `batch` deletes a range of messages, but not those that are `kept`.
     pub(crate) fn purge(&mut self, range: Range<u64>, kept: Vec<u64>, batch: u64) {
         self.purges.push((batch, Purge { range, kept }));

@@ -93,6 +93,11 @@ impl Groups {
         }
     }
 
+    /// Whether it has never had a group.
+    pub(crate) fn is_blank(&self) -> bool {
+        self.uses == 0 && self.held.is_empty() && !self.is_prioritized
+    }
+
     pub(crate) fn owner(&self, group: Group) -> Option<Key<Subscription>> {
         self.owners.get(&group).map(|owner| owner.consumer)
     }

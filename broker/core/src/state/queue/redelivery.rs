@@ -115,6 +115,18 @@ struct Reading {
 }
 
 impl Failed {
+    pub(crate) fn is_blank(&self) -> bool {
+        self.counts.is_empty()
+            && self.waiting.is_empty()
+            && self.volatile.is_empty()
+            && self.due.is_empty()
+            && self.reading.is_none()
+            && self.parked.is_empty()
+            && self.rejections.is_empty()
+            && !(self.has_resting || self.awaits_acknowledgement)
+            && (self.evictions, self.avoidable_repeats) == (0, 0)
+    }
+
     /// Whether one more may be remembered, if it is not yet.
     pub(crate) fn has_room(&self, sequence: u64, failed_max: usize) -> bool {
         let remembered = self.counts.len() + self.volatile.len();

@@ -79,6 +79,11 @@ impl Views {
         }
     }
 
+    /// Whether it has never had a view.
+    pub(crate) fn is_blank(&self) -> bool {
+        self.slab.is_unused()
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.consumers == 0
     }

@@ -1,30 +1,41 @@
 //! Decides whether a consumer currently meets its policy's definition of a slow consumer.
 
+use std::sync::Arc;
+
+use crate::api::address::{Address, DestinationKind};
 use crate::api::ids::DeliveryId;
+use crate::api::mqtt::SESSION_QUEUE;
 use crate::broker::Broker;
 use crate::policy::Policy;
 use crate::policy::slow_consumer::SlowConsumer;
+use crate::state::connection::flow::Place;
 use crate::state::connection::{Source, Subscription};
+use crate::state::mqtt::Session;
 use crate::state::queue::feed::{Feed, Owner};
 use crate::util::slab::Key;
 
 /// The deliveries that are checked for a subscription to several destinations.
 const CANDIDATES_MAX: usize = 1_000;
 
+/// The filters of an MQTT session that are searched for a policy.
+const FILTERS_MAX: usize = 4;
+
 /// A consumer's timer restarts whenever this value changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Progress {
     Oldest(DeliveryId),
     Acknowledgements((u64, DeliveryId)),
+    /// Only catching up counts.
+    Behind,
 }
 
-/// The state of a consumer that is aborted unless it makes progress within `after_ms`.
+/// The state of a consumer that is aborted unless it makes progress within the time limit of `policy`.
 pub(super) struct Delay {
     pub(super) source: Source,
     /// Its oldest unacknowledged delivery from `source`.
     pub(super) oldest: Option<DeliveryId>,
     pub(super) progress: Progress,
-    pub(super) after_ms: u64,
+    pub(super) policy: Arc<Policy>,
 }
 
 impl Broker {
@@ -36,7 +47,10 @@ impl Broker {
         let consumer = &self.clients.subscriptions[key];
         let Some(bundle) = &consumer.bundle else {
             let oldest = consumer.outstanding.keys().next().copied();
-            return self.delay_at(consumer, consumer.source, oldest);
+            return match self.clients.connections[consumer.connection].mqtt {
+                Some(session) => self.mqtt_delay(consumer, session, oldest),
+                None => self.delay_at(consumer, consumer.source, oldest),
+            };
         };
         let deliveries = consumer.outstanding.iter();
         let queues = bundle.members.keys().copied().map(Source::Feed);
@@ -63,8 +77,7 @@ impl Broker {
             Source::Topic(key) => (&self.topics.get(key)?.policy, None),
             Source::Browse(_) | Source::Several => return None,
         };
-        let after_ms = policy.abort_slow_after_ms;
-        if after_ms == 0 || is_exempt(consumer, policy) {
+        if policy.abort_slow_after_ms == 0 || is_exempt(consumer, policy) {
             return None;
         }
         let acknowledgements = Progress::Acknowledgements(consumer.acknowledgements());
@@ -74,12 +87,78 @@ impl Broker {
             SlowConsumer::Stalled => (oldest.is_some(), acknowledgements),
             SlowConsumer::Idle => (true, acknowledgements),
         };
-        is_slow.then_some(Delay {
+        is_slow.then(|| Delay {
             source,
             oldest,
             progress,
-            after_ms,
+            policy: Arc::clone(policy),
         })
+    }
+
+    /// The consumer of an MQTT queue is a subscriber of topics, so their policies apply.
+    fn mqtt_delay(
+        &self,
+        consumer: &Subscription,
+        key: Key<Session>,
+        oldest: Option<DeliveryId>,
+    ) -> Option<Delay> {
+        let Source::Feed(queue) = consumer.source else {
+            return None;
+        };
+        let (session, feed) = (&self.mqtt.sessions[key], &self.feeds[queue]);
+        let (name, policy) = self.mqtt_policy(consumer, session)?;
+        let is_share = consumer.id != SESSION_QUEUE;
+        // The credit may exceed the window, and the connection then keeps the rest.
+        let is_backlogged = feed.depth() > u64::from(session.window) && oldest.is_some();
+        // A persistent session keeps its backlog, and a subscriber that reconnects gets the retained messages again.
+        // Disconnecting them helps only if they have stopped.
+        let may_lose_backlog =
+            !(is_share || session.record.is_persistent || self.mqtt.replays.contains(key));
+        let waiting = feed.depth().saturating_sub(feed.in_flight);
+        let is_far_behind = may_lose_backlog
+            && waiting > 0
+            && (waiting > u64::from(policy.pending_messages_max().max(session.window))
+                || feed.bytes() > policy.pending_bytes_max()
+                || self.is_full(Place::Queue(queue)));
+        let acknowledgements = Progress::Acknowledgements(consumer.acknowledgements());
+        let (is_slow, progress) = match policy.abort_slow_when {
+            when if when.counts_backlog() && is_far_behind => (true, Progress::Behind),
+            SlowConsumer::Holding => {
+                let is_blocking = is_backlogged || waiting > 0 || self.is_full(Place::Queue(queue));
+                (is_share || is_blocking, Progress::Oldest(oldest?))
+            }
+            SlowConsumer::Backlogged => (is_backlogged, acknowledgements),
+            SlowConsumer::Stalled => (oldest.is_some(), acknowledgements),
+            SlowConsumer::Idle => (true, acknowledgements),
+        };
+        let topic = self.topics_by_name.get(name);
+        is_slow.then(|| Delay {
+            source: topic.map_or(consumer.source, Source::Topic),
+            oldest,
+            progress,
+            policy,
+        })
+    }
+
+    /// The first policy with a time limit, and its topic: that of the oldest delivery, or of a filter that is
+    /// stuck behind that delivery.
+    fn mqtt_policy<'a>(
+        &self,
+        consumer: &'a Subscription,
+        session: &'a Session,
+    ) -> Option<(&'a str, Arc<Policy>)> {
+        let oldest = consumer.outstanding.values().next();
+        let oldest = oldest.and_then(|entry| entry.message.destination.strip_prefix("/topic/"));
+        let subscriptions = session.subscriptions.values().take(FILTERS_MAX);
+        let filters = subscriptions
+            .filter(|one| one.group.is_none() && consumer.id == SESSION_QUEUE)
+            .filter(|one| oldest.is_none_or(|name| !one.pattern.matches(name)))
+            .map(|one| &*one.record.pattern);
+        let kind = DestinationKind::Topic;
+        let names = oldest.into_iter().chain(filters);
+        names
+            .map(|name| (name, self.limits.policies.of(Address { kind, name })))
+            .find(|(_, policy)| policy.abort_slow_after_ms > 0)
     }
 
     /// Whether messages wait for a consumer whose prefetch is full. A consumer that pulls has no prefetch to fill.

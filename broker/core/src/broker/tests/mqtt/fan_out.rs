@@ -77,7 +77,7 @@ fn a_failover_after_any_batch_leaves_one_copy_each_in_order() {
 
 #[test]
 fn a_repeated_send_and_a_rollback_add_no_copies() {
-    let mut harness = with_sessions(Limits::default(), 60);
+    let mut harness = with_sessions(listing(), 60);
     for _ in 0..2 {
         harness.send_with(A, bulky("once"), |send| {
             send.duplicate_key = Some("k".to_owned());
@@ -108,11 +108,12 @@ fn a_will_follows_the_last_publication_and_a_scheduled_message_fans_out() {
 
 #[test]
 fn staged_copies_equal_those_of_a_single_batch() {
-    let deliveries = |fan_out_bytes: usize, topic: &str| {
+    let deliveries = |(fan_out_bytes, fan_out_subscriptions): (usize, usize), topic: &str| {
         let rules = [forward("/topic/in", &["q", "/topic/VirtualTopic.t"])];
         let mut harness = with_sessions(
             Limits {
                 fan_out_bytes,
+                fan_out_subscriptions,
                 ..with_rules(rules)
             },
             3,
@@ -142,7 +143,9 @@ fn staged_copies_equal_those_of_a_single_batch() {
         all
     };
     for topic in [TOPIC, "in"] {
-        assert_eq!(deliveries(0, topic), deliveries(usize::MAX, topic));
+        let direct = deliveries((usize::MAX, usize::MAX), topic);
+        assert_eq!(deliveries((0, usize::MAX), topic), direct);
+        assert_eq!(deliveries((0, 0), topic), direct);
     }
 }
 
@@ -169,6 +172,69 @@ fn more_fan_outs_than_are_tracked_stay_in_order_and_delay_other_sends() {
     assert!(harness.waiting.contains_key(&A));
     assert_all_receive(&mut harness, 5, &texts);
     assert!(harness.has_receipt(receipt));
+}
+
+fn listing() -> Limits {
+    Limits {
+        fan_out_subscriptions: 3,
+        ..Limits::default()
+    }
+}
+
+#[test]
+fn a_publication_to_very_many_sessions_takes_bounded_steps() {
+    let mut harness = with_sessions(Limits::default(), 6_000);
+    // The harness audits the work of each step.
+    let receipt = harness.send_with(A, publication(TOPIC, "1", 1), |_| {});
+    harness.publish(A, publication(TOPIC, "2", 1));
+    assert!(harness.has_receipt(receipt));
+    assert_eq!(harness.stored(b'm'), 12_000);
+    assert_all_receive(&mut harness, 20, &["1", "2"]);
+}
+
+#[test]
+fn a_listed_publication_waits_for_a_full_session_and_skips_one_that_ended() {
+    let mut harness = with_sessions(
+        Limits {
+            policies: crate::Policies::for_all(&Settings {
+                queue_messages_max: Some(1),
+                ..Settings::default()
+            }),
+            ..listing()
+        },
+        5,
+    );
+    harness.publish(A, publication(TOPIC, "1", 1));
+    let receipt = harness.send_with(A, publication(TOPIC, "2", 1), |_| {});
+    harness.open(C, "4", CLEAN);
+    for number in 0..4 {
+        assert!(!harness.has_receipt(receipt));
+        harness.open(B, &number.to_string(), persistent());
+        assert_eq!(harness.texts()[0], "1");
+        harness.leave(B);
+    }
+    assert!(harness.has_receipt(receipt));
+    assert_all_receive(&mut harness, 3, &["2"]);
+}
+
+#[test]
+fn a_listed_publication_reaches_all_sessions_or_none() {
+    for batches in 0..4 {
+        let mut harness = with_sessions(listing(), 5);
+        harness.send_with(A, publication(TOPIC, "1", 1), |_| {});
+        let mut effects = Vec::new();
+        harness
+            .broker
+            .continue_deferred(harness.now_ms, &mut effects);
+        harness.take(effects);
+        for _ in 0..batches {
+            harness.seal();
+            harness.commit_one();
+            harness.load_one();
+        }
+        harness.fail_over(0);
+        assert_all_receive(&mut harness, 5, if batches == 0 { &[] } else { &["1"] });
+    }
 }
 
 #[test]

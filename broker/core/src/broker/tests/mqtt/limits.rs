@@ -91,7 +91,7 @@ fn more_wills_than_one_tick_handles_are_all_published() {
     harness.listen(B, "wills", at(1));
     harness.idle(4);
     assert!(harness.deliveries.is_empty());
-    harness.idle(3);
+    harness.idle(5);
     assert_eq!(harness.texts().len(), 2_001);
 }
 

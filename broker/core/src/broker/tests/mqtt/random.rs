@@ -82,6 +82,7 @@ fn after(operations: Vec<Operation>, staging_bytes: usize) -> Harness {
     let mut harness = started(Limits {
         staging_bytes,
         fan_out_bytes: staging_bytes,
+        fan_out_subscriptions: staging_bytes,
         volatile_bytes_max: 2_000,
         ..Limits::default()
     });
@@ -108,6 +109,8 @@ proptest! {
         let mqtt = &harness.broker.mqtt;
         let counts = [mqtt.subscriptions, mqtt.queues, mqtt.persistent_sessions, mqtt.groups.len(), mqtt.timers.len(), mqtt.levels, mqtt.will_bytes];
         prop_assert_eq!(counts, [0; 7]);
+        prop_assert!(mqtt.replays.is_empty());
+        prop_assert_eq!(TOPICS.map(|it| mqtt.connected.count(it)), [0; 3]);
         prop_assert_eq!(harness.broker.flow.stored_bytes, 0);
         prop_assert_eq!(harness.stored(b'R'), mqtt.retained.len());
     }

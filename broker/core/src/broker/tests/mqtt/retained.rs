@@ -3,7 +3,7 @@
 use super::*;
 use crate::mqtt::RetainHandling;
 
-fn retained(topic: &str, text: &str) -> Message {
+pub(super) fn retained(topic: &str, text: &str) -> Message {
     let mut message = publication(topic, text, 1);
     message.mqtt.as_mut().unwrap().retain = true;
     message

@@ -29,6 +29,9 @@ const COPY_BYTES: usize = 128;
 /// More copies than this are staged whatever their size, because one step would take too long to make them.
 const UNSTAGED_COPIES_MAX: usize = 20_000;
 
+/// The work of releasing a copy, including its queue's record and its dispatch.
+const COPY_WORK: u64 = 3 * work::MESSAGE;
+
 /// Beyond this many releases, a fan-out blocks all sends instead of keeping its recipients in memory.
 const TRACKED_RELEASES_MAX: usize = 8;
 
@@ -44,6 +47,11 @@ pub(in crate::broker) fn outline(message: &Message) -> Message {
     }
 }
 
+/// Appends the stored form of a copy to the encoding of a [`Page`].
+pub(in crate::broker) fn append_copy(difference: &Message, page: &mut Vec<u8>) {
+    prost::encoding::message::encode(Page::COPIES_TAG, difference, page);
+}
+
 impl Staging {
     /// The release that a send must wait for. Unlike flow control, this covers QoS 0 copies, to keep their order.
     pub(in crate::broker) fn blocking_any(&self, route: &Route) -> Option<(Target, Place)> {
@@ -55,9 +63,16 @@ impl Staging {
             .find_map(|target| Some((target, self.blocking(target)?)))
     }
 
+    /// The listing or listed fan-out that is under way. There is one at a time.
+    pub(in crate::broker) fn listed_fan_out(&self) -> Option<Place> {
+        let mut staged = self.releases.iter().map(|release| &release.staged);
+        let number = staged.find(|it| !it.listed.is_empty()).map(|it| it.number);
+        self.listing.or(number).map(Place::Release)
+    }
+
     fn is_fanning_out(&self, target: Target) -> bool {
         let mut staged = self.releases.iter().rev().map(|release| &release.staged);
-        staged.any(|it| it.is_fan_out && (it.is_restored || it.targets.contains_key(&target)))
+        staged.any(|it| it.is_fan_out && it.may_reach(target))
     }
 }
 
@@ -65,6 +80,9 @@ impl Broker {
     /// Whether the copies of a message are staged. A will cannot wait for an earlier fan-out from its topic, so
     /// it is staged behind that one.
     pub(in crate::broker) fn stages_fan_out(&self, route: &Route, message: &Message) -> bool {
+        if route.listed.is_some() {
+            return true;
+        }
         // The first batch holds the message three times: in its topic, retained, and as the template.
         if route.copies() <= 3 {
             return false;
@@ -124,8 +142,11 @@ impl Broker {
             return Ok(());
         };
         let listed: usize = prepared.copies.iter().map(|copy| copy.encoded_bytes).sum();
-        self.check_together(listed + 3 * prepared.encoded_bytes)?;
-        self.check_fan_out_bytes(template, prepared.copies.len())
+        let more = prepared.listed.as_deref();
+        let more_bytes = more.map_or(0, |it| it.parts.iter().map(Vec::len).sum());
+        self.check_together(listed + more_bytes + 3 * prepared.encoded_bytes)?;
+        let copies = prepared.copies.len() + more.map_or(0, |it| it.queues.len());
+        self.check_fan_out_bytes(template, copies)
     }
 
     /// Flow control does not stop a fan-out once it has begun, so the limits of a transaction apply to it.
@@ -197,6 +218,20 @@ impl Broker {
             staged.sends += 1;
             self.put_page(&mut staged, &key, &page);
         }
+        if let Some(listed) = prepared.listed.take() {
+            page.copies.clear();
+            let head = page.encode_to_vec();
+            let parts_each = listed.parts.len().div_ceil(pages_max).max(1);
+            for parts in listed.parts.chunks(parts_each) {
+                let parts = std::iter::once(&head).chain(parts).map(Vec::as_slice);
+                let value = parts.collect::<Vec<_>>().concat();
+                let key = staged::send_key(staged.number, staged.sends);
+                staged.sends += 1;
+                self.outbox.encoder.put(&key, &value);
+                self.count_page(&mut staged, (&key, &page.template), value.len());
+            }
+            staged.listed = listed.queues;
+        }
         self.begin_release(staged);
         self.outbox.urge();
         if page.template.persistent {
@@ -209,7 +244,16 @@ impl Broker {
     fn put_page(&mut self, staged: &mut Staged, key: &[u8], page: &Page) {
         let bytes = page.encoded_len();
         self.outbox.encoder.put_encoded(key, page, bytes);
-        self.outbox.encoder.refer(key, &page.template);
+        self.count_page(staged, (key, &page.template), bytes);
+    }
+
+    fn count_page(
+        &mut self,
+        staged: &mut Staged,
+        (key, template): (&[u8], &Message),
+        bytes: usize,
+    ) {
+        self.outbox.encoder.refer(key, template);
         staged.bytes += bytes as u64;
         self.staging.bytes += bytes as u64;
     }
@@ -240,6 +284,7 @@ impl Broker {
         while !self.is_batch_full()
             && let Some(difference) = copies.next()
         {
+            work::charge(COPY_WORK);
             if release.is_resumed && !difference.persistent {
                 // The earlier master may have delivered it.
                 self.count_discard(DiscardReason::Failover, &template);

@@ -32,7 +32,7 @@ impl Flow {
         message: &Message,
         bytes: usize,
     ) {
-        record.add(bytes);
+        record.add(bytes, message.expires_ms);
         record.place(sequence, level(message));
         let (target, bytes) = (Target::Queue(key), bytes as u64);
         self.add_stored(target, bytes);
