@@ -101,7 +101,9 @@ def test_the_page_adds_a_team_that_cannot_touch_or_stop_the_first(start_broker):
 def fill(node, stack, prefix, user):
     """Gives a team one object of each kind."""
     headers = {"client-id": f"{user}-app"}
-    client = stack.enter_context(closing(Client(node.address("stomp"), username=user, passcode=PASSWORD, headers=headers)))
+    client = stack.enter_context(
+        closing(Client(node.address("stomp"), username=user, passcode=PASSWORD, headers=headers))
+    )
     client.subscribe(f"/topic/{prefix}.events", ack="client", **{"activemq.subscriptionName": f"{prefix}-audit"})
     for queue in ("waiting", "purged", "failing"):
         client.send(f"/queue/{prefix}.{queue}", prefix, correlation_id="common")
@@ -114,7 +116,9 @@ def fill(node, stack, prefix, user):
     device.subscribe(f"{prefix}/sensors/#")
     device.publish(f"{prefix}/state", prefix, retain=True)
     url = "amqp://{}:{}".format(*node.address("amqp"))
-    producer = stack.enter_context(Amqp(url, f"{user}-producer", user=user, password=PASSWORD, allow_insecure_mechs=True))
+    producer = stack.enter_context(
+        Amqp(url, f"{user}-producer", user=user, password=PASSWORD, allow_insecure_mechs=True)
+    )
     producer.sender(f"{prefix}.waiting")
 
 
@@ -161,8 +165,11 @@ def test_the_totals_and_a_search_cover_only_the_team(node):
     assert {key: totals[key] for key in ones} == dict.fromkeys(ones, 1)
     assert (totals["depth"], totals["connections"]) == (4, 3)
     found = as_user(node, TEAM, "history", "find", "common").stdout
-    assert set(re.findall(r"/(?:queue|topic)/(\w+\.\w+)", found)) >= {f"payments.{it}" for it in ("purged", "DLQ", "events")}
+    assert set(re.findall(r"/(?:queue|topic)/(\w+\.\w+)", found)) >= {
+        f"payments.{it}" for it in ("purged", "DLQ", "events")
+    }
     assert not FOREIGN.search(found + as_user(node, TEAM, "status", "--json").stdout)
+    assert not any(it["is_shared"] for it in node.get("/api/v1/queues/payments.DLQ", login=TEAM).json()["limits"])
     assert "replicamq_messages " not in node.get("/metrics", login=TEAM).text
 
 
@@ -182,8 +189,8 @@ def test_every_link_of_the_console_opens_and_shows_only_the_team(node):
         page = node.get(link, login=TEAM)
         assert page.status == 200, link
         assert not FOREIGN.findall(page.text), link
-        for target in re.findall(r'<a [^>]*href="(/admin/[^"#]*)', page.text):
-            parts = urlsplit(html.unescape(target))
+        for target in re.findall(r'<a [^>]*href="(/admin/[^"]*)', page.text):
+            parts = urlsplit(html.unescape(target))._replace(fragment="")
             query = {key: value for key, value in parse_qs(parts.query).items() if key not in ("back", "sort", "order")}
             if (key := (parts.path, json.dumps(query, sort_keys=True))) not in seen:
                 seen.add(key)
@@ -231,5 +238,8 @@ def test_a_replica_forwards_the_groups_that_decide_the_team(tmp_path, is_stored)
             until("the replica knows the user", lambda login=login: replica.get("/api/v1/user", **login).status == 200)
             listed = replica.get("/api/v1/queues", **login).json()["destinations"]
             assert [it["name"] for it in listed] == ["payments.in"]
-            purges = (replica.request("POST", f"/api/v1/queues/{it}/purge", {}, **login) for it in ("payments.in", "orders.new"))
+            purges = (
+                replica.request("POST", f"/api/v1/queues/{it}/purge", {}, **login)
+                for it in ("payments.in", "orders.new")
+            )
             assert [it.status for it in purges] == [200, 403]

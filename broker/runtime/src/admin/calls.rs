@@ -65,10 +65,10 @@ macro_rules! calls {
 
             // Destinations.
             Destinations destinations own_destinations(wire::DestinationsRequest) -> wire::DestinationsResponse
-                [Views, Monitor, any(), MasterUnlessLocal(|it| &mut it.local), Quick, view()]
+                [Views, Monitor, filtered(), MasterUnlessLocal(|it| &mut it.local), Quick, view()]
             ListDestinations list_destinations own_list_destinations(wire::ListDestinationsRequest) -> wire::ListDestinationsResponse
-                [Views, Monitor, any(), Master, Slow, view()]
-            GetDestination get_destination own_get_destination(wire::DestinationRequest) -> wire::DestinationDetail
+                [Views, Monitor, filtered(), Master, Slow, view()]
+            GetDestination get_destination visible_destination(wire::DestinationRequest) -> wire::DestinationDetail
                 [Views, Monitor, named(&it.kind, &it.name), Master, Slow, view()]
             ListManaged list_managed own_list_managed(wire::ListManagedRequest) -> wire::ListDestinationsResponse
                 [Views, Monitor, filtered(), Master, Slow, view()]
@@ -163,7 +163,8 @@ macro_rules! calls {
             ListHistory list_history own_list_history(wire::ListHistoryRequest) -> wire::ListHistoryResponse
                 [Reads, Monitor, touched::history(it.filter.as_ref(), ""), Master, Slow, view()]
             ReplayHistory replay_history own_replay_history(wire::ChangeHistoryRequest) -> wire::ChangeHistoryResponse
-                [Replays, Operator, touched::history(it.filter.as_ref(), &it.to), Master, Slow, inspect::history_audit("replay history", it)]
+                [Replays, Operator, touched::history(it.filter.as_ref(), if it.dry_run { "" } else { &it.to }), Master, Slow,
+                 inspect::history_audit("replay history", it)]
             EraseHistory erase_history own_erase_history(wire::ChangeHistoryRequest) -> wire::ChangeHistoryResponse
                 [Changes, Admin, touched::history(it.filter.as_ref(), ""), Master, Slow, inspect::history_audit("erase history", it)]
 

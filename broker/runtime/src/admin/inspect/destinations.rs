@@ -10,7 +10,7 @@ use replicamq_transport::clock;
 
 use super::{TURN_ENTRIES_MAX, count, destination, effective, history, kind, searcher, stalls};
 use crate::admin::query::destination_cursor;
-use crate::admin::query::paging::{SortedPage, visit_pages};
+use crate::admin::query::paging::{SortedPage, filtered_page, visit_pages};
 use crate::admin::{AdminError, AdminHandle, convert};
 
 /// Reads of oldest messages that one call has under way.
@@ -117,8 +117,17 @@ impl AdminHandle {
         last: Option<DestinationStatus>,
         limit: usize,
     ) -> Result<Vec<Listed>, AdminError> {
-        let found =
-            self.query(move |broker| Ok(broker.destination_details_after(last.as_ref(), limit)));
+        let after = |last: Option<DestinationStatus>, limit| {
+            self.query(move |broker| Ok(broker.destination_details_after(last.as_ref(), limit)))
+        };
+        let sees =
+            |one: &DestinationDetails| self.caller.sees(one.status.kind.as_str(), &one.status.name);
+        let found = filtered_page(
+            (last, limit),
+            after,
+            |one: &DestinationDetails| one.status.clone(),
+            sees,
+        );
         let mut page: Vec<_> = found.await?.into_iter().map(listed).collect();
         self.monitor()
             .add_rates(page.iter_mut().map(|(one, _)| one));

@@ -1,4 +1,5 @@
-//! The status and the totals of a team. Fields are copied one by one, so a new field stays hidden until it is added here.
+//! The answers that summarize the whole broker, as a team sees them. The fields of the status and the totals are copied
+//! one by one, so a new field stays hidden until it is added here.
 
 use replicamq_proto::admin::v1 as wire;
 
@@ -61,6 +62,20 @@ impl AdminHandle {
         statistics.scheduled_bytes_max = limits.scheduled_bytes_max;
         self.add_other_objects(&mut totals).await?;
         Ok(totals)
+    }
+
+    pub(in crate::admin) async fn visible_destination(
+        &self,
+        request: &wire::DestinationRequest,
+    ) -> Result<wire::DestinationDetail, AdminError> {
+        let mut detail = self.own_get_destination(request).await?;
+        if let Some(team) = self.caller.team() {
+            detail.limits.retain(|limit| !limit.is_shared);
+            for limit in &mut detail.limits {
+                limit.largest.retain(|one| team.has_all(&one.destination));
+            }
+        }
+        Ok(detail)
     }
 
     async fn add_other_objects(&self, totals: &mut wire::BrokerTotals) -> Result<(), AdminError> {
