@@ -242,4 +242,4 @@ def test_a_replica_forwards_the_groups_that_decide_the_team(tmp_path, is_stored)
                 replica.request("POST", f"/api/v1/queues/{it}/purge", {}, **login)
                 for it in ("payments.in", "orders.new")
             )
-            assert [it.status for it in purges] == [200, 403]
+            assert [it.status for it in purges] == [200, 404]
