@@ -193,7 +193,7 @@ def test_a_topic_can_be_deleted_right_after_its_subscription(start_broker):
 
 
 def test_a_replay_of_evicted_entries_fails(start_broker):
-    node = start_broker(f'store_bytes_max = "{STORE_BYTES}"\n{POLICY}')
+    node = start_broker(f'store_bytes_max = "{STORE_BYTES}"\n{POLICY}queue_bytes_max = "{STORE_BYTES}"')
     send(node, range(20), 100_000)
     run(node, "queue", "purge", "q")
     for queue in "ab":
