@@ -81,6 +81,20 @@ def consumers(broker, stack, count):
     subscribe(broker, stack, count, "destination:/queue/work")
 
 
+def temporaries(broker, stack, count):
+    subscribe(broker, stack, count, "destination:/temp-queue/replies{}")
+
+
+def wildcard_queues(broker, stack, count):
+    queues(broker, stack, 1_000)
+    subscribe(broker, stack, count // 1_000, "destination:/queue/tenant.>\nack:client")
+
+
+def wildcard_topics(broker, stack, count):
+    connect(broker, stack).send(f"/topic/tenant.{number}" for number in range(1_000))
+    subscribe(broker, stack, count // 1_000, "destination:/topic/tenant.>")
+
+
 def groups(broker, stack, count):
     client = connect(broker, stack)
     client.subscribe("/queue/grouped")
@@ -125,6 +139,9 @@ def test_no_read_only_request_doubles_the_memory(tmp_path, create):
         ("MQTT session", sessions, 30_000),
         ("Connection", connections, 5_000),
         ("Consumer", consumers, 100_000),
+        ("Temporary destination", temporaries, 50_000),
+        ("Queue that a wildcard", wildcard_queues, 200_000),
+        ("Topic that a wildcard", wildcard_topics, 500_000),
         ("Message group", groups, 60_000),
     ],
 )
