@@ -1,10 +1,9 @@
 """A fleet of devices with Paho's default settings: its wills, its retained state, and its place in monitoring."""
 
+import itertools
 from xml.etree import ElementTree
 
-import pytest
-
-from support.clients.mqtt import PUBACK, V3_1_1, publish_packet
+from support.clients.mqtt import DISCONNECT, PUBACK, SUBACK, V3_1_1, packet, publish_packet, string
 
 ABORTING = '[[policy]]\ntopic = "readings.>"\nabort_slow_consumer_after = "1s"\n'
 
@@ -78,15 +77,13 @@ def test_sessions_are_subscribers_in_monitoring(start_broker, paho):
     assert names[-2] == "orders" and names[-1].startswith("ActiveMQ.MQTT.Session.device.")
 
 
-@pytest.mark.long
 def test_a_broadcast_outlives_its_publisher(start_broker, raw_mqtt):
-    """The publications wait for their recipients to be listed, and the connection ends meanwhile."""
-    broker = start_broker()
-    device = raw_mqtt(broker.mqtt, "device").subscribe("all", 0)
-    for number in range(4_000):
-        with raw_mqtt(broker.mqtt, f"device-{number}", clean=False) as offline:
-            offline.subscribe("all", 0)
+    """The publications wait for their 4,097 subscriptions to be listed, and the connection ends meanwhile."""
+    broker, topic = start_broker(), "/".join("a" * 12)
+    device = raw_mqtt(broker.mqtt, "device").subscribe(topic, 0)
+    crowd = raw_mqtt(broker.mqtt, "crowd")
+    crowd.send(packet(0x82, b"\0\1\0", *(string("/".join(it)) + b"\0" for it in itertools.product("a+", repeat=12))))
+    crowd.expect(SUBACK)
     control = raw_mqtt(broker.mqtt, "control")
-    control.send(*(publish_packet("all", b"%d" % number) for number in range(3)))
-    control.disconnect()
+    control.send(*(publish_packet(topic, b"%d" % number) for number in range(3)), packet(DISCONNECT))
     assert [message.payload for message in device.consume(3)] == [b"0", b"1", b"2"]
