@@ -5,7 +5,9 @@ import json
 import os
 import re
 import subprocess
+import tarfile
 from contextlib import ExitStack, closing
+from pathlib import Path
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
@@ -243,3 +245,14 @@ def test_a_replica_forwards_the_groups_that_decide_the_team(tmp_path, is_stored)
                 for it in ("payments.in", "orders.new")
             )
             assert [it.status for it in purges] == [200, 404]
+
+
+def test_the_team_and_the_charges_of_keyspace_9_are_read(tmp_path):
+    """This data directory has the team `payments` with a limit of 64 KiB, which a dead letter and a schedule fill."""
+    with tarfile.open(Path(__file__).with_name("teams-v9.tar.gz")) as archive:
+        archive.extractall(tmp_path / "data", filter="data")
+    with Standalone(tmp_path, f'security_token = "{TOKEN}"') as node:
+        assert node.get("/api/v1/user", login=TEAM).json()["role"] == "team"
+        with connect(node, *TEAM) as client:
+            client.connection.send("/queue/payments.in", "x")
+            assert "total_bytes_max" in client.expect_error()

@@ -22,12 +22,12 @@ fn an_absent_node_does_not_lower_the_writable_format() {
     let mut cluster = Cluster::prepare(&shared_zookeeper(), "");
     cluster.nodes[0].start(&[]);
     cluster.nodes[1].start(&[]);
-    expect_formats(&cluster, [8, 8, 0], 8);
+    expect_formats(&cluster, [9, 9, 0], 8);
     cluster.start_all();
-    expect_formats(&cluster, [8, 8, 8], 8);
+    expect_formats(&cluster, [9, 9, 9], 9);
     let master = cluster.master();
     cluster.nodes[master].terminate();
-    let mut formats = [8; 3];
+    let mut formats = [9; 3];
     formats[master] = 0;
-    expect_formats(&cluster, formats, 8);
+    expect_formats(&cluster, formats, 9);
 }

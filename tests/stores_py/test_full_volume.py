@@ -16,7 +16,9 @@ import stomp
 from cluster_handle import binary, clean_environment
 from load import Load
 from support.brokers.nodes import WAIT_SECONDS, replicamq, until
+from support.clients.bulk import Bulk
 from support.clients.stomp import Bare
+from support.failover.observe import metric
 from support.networks.ledger import Worker
 from support.networks.network import StreamingClient
 from support.networks.traffic import numbered
@@ -249,3 +251,28 @@ def test_impatient_producers_of_large_messages_do_not_fill_the_volume(groups, fi
 
     until("the space of the consumed messages is reused", is_accepted)
     assert CLOSED not in broker.log()
+
+
+def test_unread_queues_leave_space_on_a_volume_that_other_files_nearly_fill(groups):
+    volume = mount(groups, 256)
+    (volume.path / "other").write_bytes(bytes(170 * MIB))
+    group = standalone(groups, volume).start()
+    (broker,) = group.brokers
+    body = random.Random(3).randbytes(32 << 10).hex()
+
+    def produce(number):
+        with Bulk(broker.address("stomp")) as client, contextlib.suppress(OSError):
+            clients.append(client)
+            client.send(itertools.repeat(f"/queue/unread.{number}", 1_000), body)
+
+    clients = []
+    with ThreadPoolExecutor() as producers:
+        for number in range(4):
+            producers.submit(produce, number)
+        try:
+            until("the producers are blocked", lambda: metric(broker, "blocked_producers") == 4)
+            assert not metric(broker, "disk_short")
+            group.send("/queue/healthy", ["x"] * 20)
+        finally:
+            for client in clients:
+                client.socket.shutdown(socket.SHUT_RDWR)

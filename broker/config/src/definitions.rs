@@ -91,6 +91,12 @@ impl Definitions {
         std::iter::once(&self.settings).chain(&self.tables)
     }
 
+    /// Whether an entry has a key for teams. A stored document with one needs a newer keyspace format.
+    pub fn has_teams(&self) -> bool {
+        let mut keys = self.entries().flat_map(|entry| entry.fields.keys());
+        keys.any(|key| key == "team_groups" || key == "total_bytes_max")
+    }
+
     fn of_kind(&self, kind: &'static DefinitionKind) -> impl Iterator<Item = &Entry> {
         self.tables.iter().filter(move |entry| entry.kind == kind)
     }

@@ -117,6 +117,15 @@ impl Proposed {
 }
 
 impl Quorum {
+    /// The size of the entries that this master has proposed, and its store has not applied.
+    #[must_use]
+    pub fn unapplied_bytes(&self) -> usize {
+        match &self.state {
+            State::Master(master) => master.unapplied.bytes,
+            _ => 0,
+        }
+    }
+
     /// Whether clients that send in bulk should wait, so that the other clients' commits stay fast, and continue while
     /// the store catches up.
     #[must_use]

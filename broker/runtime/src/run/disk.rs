@@ -17,6 +17,9 @@ use super::network::Network;
 /// A master that stays short of space for so long hands over, and tries again at this interval.
 const HAND_OVER_AFTER_MS: u64 = 5_000;
 
+/// A new message takes space in the log, in a table, and in the output of a compaction.
+const COPIES_ON_DISK: u64 = 3;
+
 /// What the node loop knows about disk space in the cluster.
 #[derive(Debug, Default)]
 pub(super) struct DiskWatch {
@@ -110,7 +113,9 @@ impl Engine {
     /// Reports this node's disk usage to its broker and its cluster, and hands over if other nodes can serve the producers.
     pub(super) fn tend_disk(&mut self) {
         if let Some(bytes) = self.storage.headroom() {
-            self.node.set_disk_headroom(bytes);
+            let unmeasured = self.node.quorum().unapplied_bytes() as u64;
+            let for_messages = (bytes / COPIES_ON_DISK).saturating_sub(unmeasured);
+            self.node.set_disk_headroom(for_messages);
         }
         let (Network::Cluster(cluster), Some(replica)) = (&self.network, self.storage.replica())
         else {

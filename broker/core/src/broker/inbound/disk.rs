@@ -23,7 +23,7 @@ impl Broker {
         }
     }
 
-    /// Reports how many more bytes the disk takes before it is short of space. The default limits of destinations follow
+    /// Reports how many more bytes of messages the disk takes before it is short of space. The default limits of destinations follow
     /// this figure if it is less than the free part of `store_bytes_max`.
     pub fn set_disk_headroom(&mut self, bytes: u64) {
         // These two are deleted before the disk is short of space.

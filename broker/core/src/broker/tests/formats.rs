@@ -3,7 +3,9 @@
 use replicamq_proto::store::v1::{BodyType, Format, Message};
 
 use super::harness::*;
+use super::inspect::ask;
 use crate::Limits;
+use crate::api::admin::{NewDefinitions, Request};
 use crate::keyspace::format::{self, MINIMUM};
 
 fn stored_format(harness: &Harness) -> u32 {
@@ -47,6 +49,26 @@ fn a_newer_format_waits_until_every_node_can_read_it_and_then_stays_writable() {
     assert_eq!(stored, MINIMUM);
     assert_eq!(require(&mut harness, MINIMUM + 1), (Ok(()), MINIMUM + 1));
     assert_eq!(require(&mut harness, MINIMUM), (Ok(()), MINIMUM + 1));
+}
+
+#[test]
+fn definitions_with_teams_need_a_cluster_that_reads_them() {
+    let mut harness = Harness::with(Limits::default());
+    let mut put = |replaces, has_teams, cluster| {
+        harness.broker.set_cluster_format(cluster);
+        let new = NewDefinitions {
+            replaces,
+            document: "document".into(),
+            has_teams,
+            user: String::new(),
+            summary: String::new(),
+        };
+        let outcome = ask(&mut harness, Request::PutDefinitions(new.into()));
+        (outcome.is_ok(), stored_format(&harness))
+    };
+    assert_eq!(put(0, false, format::TEAMS), (true, MINIMUM));
+    assert_eq!(put(1, true, MINIMUM), (false, MINIMUM));
+    assert_eq!(put(1, true, format::TEAMS), (true, format::TEAMS));
 }
 
 #[test]

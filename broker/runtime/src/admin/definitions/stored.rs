@@ -114,6 +114,7 @@ impl AdminHandle {
     ) -> Result<u64, AdminError> {
         let _turn = self.shared.reloader.turn.lock().await;
         let (own, version) = (self.own_config(), expected_version.saturating_add(1));
+        let has_teams = definitions.has_teams();
         let prepared = off_thread(move || {
             let document = Document::of(version, &definitions)?;
             let text = document.stored.document.clone();
@@ -123,6 +124,7 @@ impl AdminHandle {
         let new = NewDefinitions {
             replaces: expected_version,
             document,
+            has_teams,
             user: shortened(self.caller.label()),
             summary: shortened(summary),
         };

@@ -6,6 +6,7 @@ use super::{Read, Step};
 use crate::api::admin::{Failure, NewDefinitions, Revision, StoredDefinitions};
 use crate::broker::Broker;
 use crate::keyspace::definitions::earlier_key;
+use crate::keyspace::format;
 
 impl Broker {
     /// The last committed version of the definitions.
@@ -23,6 +24,10 @@ impl Broker {
         let committed = self.outbox.committed();
         if !self.admin.definitions.is_current(new.replaces, committed) {
             return Err(Failure::Outdated(new.replaces));
+        }
+        if new.has_teams {
+            let (feature, batch) = ("team_groups or total_bytes_max", &mut self.outbox.encoder);
+            self.formats.require_format(format::TEAMS, feature, batch)?;
         }
         let revision = Revision {
             time_ms: self.now_ms,
