@@ -72,6 +72,10 @@ impl<T: Blank> DerefMut for Rare<T> {
 }
 
 #[cold]
+#[expect(
+    clippy::unnecessary_box_returns,
+    reason = "the allocation stays out of line"
+)]
 fn allocate<T: Blank>() -> Box<T> {
     Box::new(T::blank())
 }

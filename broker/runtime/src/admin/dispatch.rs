@@ -88,8 +88,7 @@ pub(super) fn dispatch<C: Call>(
             row.does,
             row.role,
             &row.touches,
-            row.audit.action,
-            object,
+            (row.audit.action, object),
         )?;
         let (admin, is_detached) = (admin.clone(), matches!(row.place, Place::SiteMaster));
         let work = Box::pin(async move {
@@ -110,8 +109,7 @@ fn admit(
     does: Does,
     role: Option<Role>,
     touches: &[Touched],
-    action: &'static str,
-    object: String,
+    (action, object): (&'static str, String),
 ) -> Result<Change, AdminError> {
     let needs_login = || match does {
         Does::Views | Does::Changes => false,

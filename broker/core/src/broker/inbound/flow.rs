@@ -205,18 +205,17 @@ impl Broker {
             |target| matches!(target, Target::Queue(key) if taken.contains(&Source::Feed(key)));
         let makes_room = LazyCell::new(|| self.makes_room(transaction));
         let relieved = RefCell::new(BTreeMap::new());
-        let is_exempt = |place| match place {
-            Place::Spill(_) => true,
-            Place::Store | Place::Temp => *makes_room,
-            Place::Space(..) | Place::Budget(..) => {
-                let mut relieved = relieved.borrow_mut();
-                let is_retry = matches!(place, Place::Space(_, SpaceLimit::Allowance));
-                (is_retry || *makes_room)
-                    && *relieved
-                        .entry(place)
-                        .or_insert_with(|| self.relieves(transaction, place))
+        let is_exempt = |place| {
+            if !matches!(place, Place::Space(..) | Place::Budget(..)) {
+                return matches!(place, Place::Spill(_))
+                    || (matches!(place, Place::Store | Place::Temp) && *makes_room);
             }
-            _ => false,
+            let mut relieved = relieved.borrow_mut();
+            let is_retry = matches!(place, Place::Space(_, SpaceLimit::Allowance));
+            (is_retry || *makes_room)
+                && *relieved
+                    .entry(place)
+                    .or_insert_with(|| self.relieves(transaction, place))
         };
         let now = transaction.sends.iter().filter(|it| it.plan.is_none());
         let copies = now.flat_map(|it| {
@@ -252,6 +251,10 @@ impl Broker {
     }
 
     /// Whether a transaction may pass a limit on space, because it consumes messages that count against it.
+    #[expect(
+        clippy::wildcard_enum_match_arm,
+        reason = "the caller passes no other place"
+    )]
     fn relieves(&self, transaction: &Transaction, place: Place) -> bool {
         let (ledger, mut taken) = (&self.flow.ledger, transaction.acknowledged.iter());
         match place {
@@ -291,16 +294,13 @@ impl Broker {
     ) -> Option<Place> {
         let is_move = is_last && prepared.copies.is_empty();
         prepared.modes().find_map(|(target, is_persistent)| {
-            let is_exempt = |place| match place {
-                Place::Space(_, SpaceLimit::Allowance) => true,
-                Place::Store | Place::Space(..) | Place::Budget(..) => {
-                    is_move || self.own_bytes(target) == 0
-                }
-                // Without a limit of its own, this is the store's.
-                Place::Temp => {
-                    self.is_full(Place::Store) && (is_move || self.own_bytes(target) == 0)
-                }
-                _ => false,
+            let is_exempt = |place| {
+                // Without a limit of its own, `Temp` is the store's.
+                let is_shared =
+                    matches!(place, Place::Store | Place::Space(..) | Place::Budget(..))
+                        || (place == Place::Temp && self.is_full(Place::Store));
+                matches!(place, Place::Space(_, SpaceLimit::Allowance))
+                    || (is_shared && (is_move || self.own_bytes(target) == 0))
             };
             self.full_unless(target, (&prepared.message, is_persistent), is_exempt)
         })

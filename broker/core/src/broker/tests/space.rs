@@ -81,7 +81,7 @@ impl Harness {
         self.connect(connection, None);
         for _ in 0..2_000 {
             self.send_with(connection, message.clone(), |send| {
-                send.schedule = schedule.cloned()
+                send.schedule = schedule.cloned();
             });
             self.run();
             if let Some(waiting) = self
@@ -329,7 +329,7 @@ fn a_repeating_job_stops_at_the_limit_of_an_unread_queue() {
         ..Schedule::default()
     };
     harness.send_with(A, sized("team.q", 10_000), |it| {
-        it.schedule = Some(schedule)
+        it.schedule = Some(schedule);
     });
     for _ in 0..30 {
         harness.advance(1_000);
@@ -348,7 +348,7 @@ fn a_budget_counts_each_stored_byte_of_its_destinations_once() {
         harness.connect_durable("/topic/team.t");
         harness.send_with(B, sized("/topic/team.t", 20_000), |_| {});
         harness.send_with(B, sized("team.later", 15_000), |it| {
-            it.schedule = Some(after(5_000))
+            it.schedule = Some(after(5_000));
         });
         harness.send_with(B, expired("team.a"), |_| {});
         let (_, limit) = harness.fill(&sized("team.b", 10_000), None);

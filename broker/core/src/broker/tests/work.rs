@@ -72,7 +72,7 @@ fn a_transaction_meets_a_long_selector_in_steps() {
         harness.begin(A, 1);
         for number in 0..300 {
             harness.send_with(A, note(to, number), |it| {
-                it.transaction = Some(crate::TransactionId(1))
+                it.transaction = Some(crate::TransactionId(1));
             });
         }
         let receipt = harness.commit_transaction(A, 1);
@@ -202,7 +202,7 @@ fn many_temporary_queues_are_replayed_and_deleted_in_steps() {
     let mut harness = Harness::connected(Limits::default());
     create(&mut harness, "/temp-queue/t", 6_000);
     harness.subscribe_with(B, 1, "/topic/ActiveMQ.Advisory.TempQueue", |it| {
-        it.credit = 20_000
+        it.credit = 20_000;
     });
     assert_eq!(harness.delivered().len(), 6_000);
     harness.step(A, Command::Disconnect);

@@ -30,6 +30,7 @@ use level::Level;
 
 /// See the head of this file.
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 pub(crate) struct View {
     pub(crate) selector: Arc<Selector>,
     pub(crate) consumers: usize,

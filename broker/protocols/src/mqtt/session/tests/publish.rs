@@ -220,7 +220,7 @@ fn properties_beyond_a_chunk_are_refused_by_their_limit() {
     let properties = block(&b"\x26\0\x01k\0\x01v".repeat(100_000));
     wire.send(&packet(0x30, &[&string("a"), &properties, b"payload"]));
     let (first, contents) = wire.reply();
-    assert_eq!((first, contents[0]), (0xe0, 0x97));
+    assert_eq!((first, contents.first()), (0xe0, Some(&0x97)));
     let reason = String::from_utf8_lossy(&contents);
     assert!(reason.contains("998 user properties"), "{reason}");
 }
