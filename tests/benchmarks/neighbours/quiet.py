@@ -1,4 +1,4 @@
-"""The application whose latency is measured: 100 persistent messages a second, each with a receipt, and one consumer."""
+"""The measured application: 100 persistent messages a second, each with a receipt, and one consumer."""
 
 import math
 import re
