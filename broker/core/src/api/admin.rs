@@ -303,7 +303,30 @@ pub struct Totals {
     pub store_bytes: u64,
     pub store_bytes_max: u64,
     pub temp_bytes_max: u64,
-    pub filled_limits: Vec<crate::policy::explain::Limit>,
+    pub filled_limits: Vec<Limit>,
+}
+
+/// A limit at which producers are blocked or refused.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Limit {
+    pub key: &'static str,
+    pub unit: &'static str,
+    pub used: u64,
+    pub max: u64,
+    /// Whether all destinations count against it.
+    pub is_shared: bool,
+    /// The patterns of a `total_bytes_max`.
+    pub scope: String,
+    /// For a limit on several destinations, those that use most of it.
+    pub largest: Vec<Occupant>,
+}
+
+/// The fields of `Occupant` in `admin.proto`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Occupant {
+    pub destination: String,
+    pub is_charged: bool,
+    pub bytes: u64,
 }
 
 /// The fields of `ReachedLimit` in `admin.proto`.

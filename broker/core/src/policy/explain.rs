@@ -1,5 +1,6 @@
 //! The results of the queries that explain a destination's limits and a user's access to it.
 
+pub use crate::api::admin::{Limit, Occupant};
 use crate::api::refusal::Refusal;
 use crate::policy::Policy;
 use crate::policy::permission::Scope;
@@ -11,31 +12,8 @@ pub struct Effective {
     pub limits: Vec<Limit>,
 }
 
-/// A limit at which producers are blocked or refused.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Limit {
-    pub key: &'static str,
-    pub unit: &'static str,
-    pub used: u64,
-    pub max: u64,
-    /// Whether all destinations count against it.
-    pub is_shared: bool,
-    /// The patterns of a `total_bytes_max`.
-    pub scope: String,
-    /// For a limit on several destinations, those that use most of it.
-    pub largest: Vec<Occupant>,
-}
-
 /// The key of the limit on a destination's dead letters and scheduled messages, which no setting changes.
 pub const ALLOWANCE: &str = "allowance";
-
-/// The fields of `Occupant` in `admin.proto`.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Occupant {
-    pub destination: String,
-    pub is_charged: bool,
-    pub bytes: u64,
-}
 
 /// A client's use of a destination.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

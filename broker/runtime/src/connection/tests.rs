@@ -309,7 +309,12 @@ async fn writes_before_it_reads_on(count: usize, body_bytes: usize) {
             left -= buffer[..read].split(|byte| *byte == 0).count() - 1;
         }
     };
-    timeout(PATIENCE, reads).await.expect("all of it comes");
+    // The connection reports its writes, and waits if the node loop does not take those reports.
+    let reports = async { while port.inputs.recv().await.is_some() {} };
+    tokio::select! {
+        read = timeout(PATIENCE, reads) => read.expect("all of it comes"),
+        () = reports => panic!("the port has closed"),
+    }
 }
 
 #[tokio::test]

@@ -187,6 +187,9 @@ impl Broker {
             }
             ranges.give_up(&claim, outstanding, now_ms)
         };
+        if acknowledge.disposition == Disposition::Expired && meant.is_empty() {
+            self.disown_expired(key, acknowledge.delivery);
+        }
         if acknowledge.disposition == Disposition::Poisoned && details.purpose == Purpose::Settle {
             self.redeliver_refused(key, &meant, effects);
         }

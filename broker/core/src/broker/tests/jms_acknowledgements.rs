@@ -118,6 +118,29 @@ fn roll_back(harness: &mut Harness, number: u64, batches: &[&[&Delivery]]) {
     harness.refusals.clear();
 }
 
+#[test]
+fn a_message_that_expired_in_a_transaction_does_not_stay_with_its_consumer_after_a_rollback() {
+    let (mut harness, _) = prefetched(Limits::default(), 0);
+    let expiring = Message {
+        expires_ms: harness.now_ms + 100,
+        ..message("q", "late")
+    };
+    harness.send_with(A, expiring, |_| {});
+    harness.run();
+    let delivered = harness.delivered();
+    harness.idle(1);
+    harness.begin(D, 1);
+    acknowledge(&mut harness, &[&delivered[0]], |it, _| {
+        it.transaction = Some(TransactionId(1));
+    });
+    acknowledge(&mut harness, &[&delivered[0]], |it, _| {
+        it.disposition = Disposition::Expired;
+    });
+    harness.abort(D, 1);
+    harness.idle(2);
+    assert_eq!((harness.depth("q"), harness.depth("ActiveMQ.DLQ")), (0, 1));
+}
+
 fn poison(harness: &mut Harness, batch: &[&Delivery]) {
     acknowledge(harness, batch, |it, _| {
         it.disposition = Disposition::Poisoned;

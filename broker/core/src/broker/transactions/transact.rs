@@ -197,6 +197,24 @@ impl Broker {
         self.transactions[key].acknowledged.push(acknowledged);
     }
 
+    /// A JMS client adds a message to its transaction before it notices that the message has expired. It then forgets
+    /// the message, so a rollback must not leave it with that consumer.
+    pub(in crate::broker) fn disown_expired(
+        &mut self,
+        key: Key<Subscription>,
+        delivery: DeliveryId,
+    ) {
+        let connection = self.clients.subscriptions[key].connection;
+        for open in self.clients.connections[connection].transactions.values() {
+            if let Some(last) = self.transactions[*open].acknowledged.last_mut()
+                && (last.subscription, last.delivery) == (key, delivery)
+                && last.feed().is_some()
+            {
+                last.is_kept = false;
+            }
+        }
+    }
+
     pub(in crate::broker) fn commit(
         &mut self,
         connection: Key<Connection>,
