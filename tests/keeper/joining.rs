@@ -236,7 +236,7 @@ async fn a_node_without_a_store_says_so_from_its_first_registration() {
         MembershipEvent::Keeper { members, .. } => Some(members.values().next()?.role.clone()),
         _ => None,
     });
-    assert_eq!(role.await, "resyncing");
+    assert_eq!(role.await, "unfilled");
 }
 
 #[tokio::test]

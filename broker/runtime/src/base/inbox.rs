@@ -31,6 +31,9 @@ pub(crate) const BULK_BYTES: usize = 8 << 10;
 /// The bulk input that can be ahead of a small request in the inbox.
 const BULK_LANE_BYTES: usize = 1 << 20;
 
+/// What a command counts for in that lane besides its size, because many small ones take longer than a large one.
+const COMMAND_BYTES: usize = 2 << 10;
+
 /// The input of one connection that can wait for the node loop, and the least that one input counts for.
 const SHARE_BYTES: usize = 256 << 10;
 const INPUT_BYTES_MIN: usize = 1 << 10;
@@ -182,20 +185,19 @@ impl InboxSender {
         commands: Vec<Command>,
         bytes: usize,
     ) -> Result<(), Retired> {
-        let take = |of: &Arc<Semaphore>, bytes_max: usize| {
+        let take = |of: &Arc<Semaphore>, bytes: usize, bytes_max: usize| {
             let bytes = u32::try_from(bytes.min(bytes_max)).expect("the limit fits");
             Arc::clone(of).acquire_many_owned(bytes)
         };
-        let share = bytes.clamp(INPUT_BYTES_MIN, SHARE_BYTES);
-        let share = Arc::clone(&self.share)
-            .acquire_many_owned(u32::try_from(share).expect("the limit fits"));
+        let share = take(&self.share, bytes.max(INPUT_BYTES_MIN), SHARE_BYTES);
         let share = share.await.map_err(|_| Retired)?;
         let mut lane = None;
         if bytes >= BULK_BYTES {
-            let taken = take(&self.bulk_lane, BULK_LANE_BYTES).await;
+            let weight = bytes.saturating_add(commands.len() * COMMAND_BYTES);
+            let taken = take(&self.bulk_lane, weight, BULK_LANE_BYTES).await;
             lane = Some(taken.map_err(|_| Retired)?);
         }
-        let permit = take(&self.bytes, self.bytes_max).await;
+        let permit = take(&self.bytes, bytes, self.bytes_max).await;
         self.send(Input::Commands {
             connection,
             commands,
