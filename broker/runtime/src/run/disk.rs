@@ -49,6 +49,13 @@ impl DiskWatch {
             ..Self::default()
         }
     }
+
+    /// The bytes of messages that fit into `headroom`. New segments and flushes take space in steps, so a margin is
+    /// kept, of which a little remains for short queues.
+    fn for_messages(&self, headroom: u64, unmeasured: u64) -> u64 {
+        let above_margin = headroom.saturating_sub(self.free_bytes_min / 2) / COPIES_ON_DISK;
+        above_margin.saturating_sub(unmeasured).max(headroom / 100)
+    }
 }
 
 impl Others {
@@ -114,7 +121,7 @@ impl Engine {
     pub(super) fn tend_disk(&mut self) {
         if let Some(bytes) = self.storage.headroom() {
             let unmeasured = self.node.quorum().unapplied_bytes() as u64;
-            let for_messages = (bytes / COPIES_ON_DISK).saturating_sub(unmeasured);
+            let for_messages = self.disk.for_messages(bytes, unmeasured);
             self.node.set_disk_headroom(for_messages);
         }
         let (Network::Cluster(cluster), Some(replica)) = (&self.network, self.storage.replica())
