@@ -126,7 +126,6 @@ def test_no_read_only_request_doubles_the_memory(tmp_path, create):
         assert "in separate requests" in broker.get(f"{JOLOKIA}/read/{DOMAIN}:*").json()["error"]
         lists = broker.get(f"{JOLOKIA}/read/{BROKER}").json()
         assert lists.get("truncated", False) == (create != queues)
-        print(before >> 20, ratios)
         assert {path: ratio for path, ratio in ratios.items() if ratio >= 2} == {}
 
 
@@ -152,6 +151,5 @@ def test_the_plan_pays_for_each_term(tmp_path, term, create, count):
         before = memory(broker, "RssAnon")
         create(broker, stack, count)
         growth = memory(broker, "RssAnon") - before
-        print(term, growth >> 20, growth // count)
         [kib] = re.findall(rf"(?m)^\| {term}[^|]* \| ([\d.]+) KiB", (ROOT / "docs/limits.md").read_text())
         assert growth <= STORE_BUFFER_BYTES + count * float(kib) * 1024

@@ -216,8 +216,8 @@ NEIGHBOURS = {
     one.steps.__name__.replace("_", "-"): one
     for one in (
         Neighbour(selector_consumers, "{} selectors on a backlog", 2_000, ACTIVEMQ),
-        Neighbour(long_selector, "A selector of {} conditions on a backlog", 5_000, ACTIVEMQ),
-        Neighbour(topic_selector, "A selector of {} conditions on a busy topic", 5_000, ACTIVEMQ),
+        Neighbour(long_selector, "A selector of {} conditions on a backlog", 5_000, ()),
+        Neighbour(topic_selector, "A selector of {} conditions on a busy topic", 5_000, ()),
         Neighbour(wildcard_consumers, "20 wildcard consumers of {} queues", 50_000, ACTIVEMQ),
         Neighbour(reconnect_loop, "{} consumers in a reconnect loop", 50),
         Neighbour(large_messages, "A flood of {} KiB messages", 5_130),
