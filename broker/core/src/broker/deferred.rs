@@ -36,7 +36,7 @@ pub(in crate::broker) enum TaskOwner {
     Listing,
 }
 
-/// What a task refers to may be gone when it runs.
+/// The object of a task may be gone when the task runs.
 #[derive(Debug)]
 pub(in crate::broker) enum Task {
     /// A subscription to several destinations joins more of them, and gives its members their turns.

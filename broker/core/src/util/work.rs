@@ -17,7 +17,7 @@ pub(crate) const VISIT: u64 = 500;
 /// The cost of creating one message, such as an advisory or a dead letter.
 pub(crate) const MESSAGE: u64 = 2_000;
 
-/// What an audit counts for one access to a slab.
+/// The units that an audit counts for one access to a slab.
 const ACCESS: u64 = 20;
 
 /// The work at which an audit fails. A step may run several loops, and each completes its last item.

@@ -31,7 +31,7 @@ pub(crate) const BULK_BYTES: usize = 8 << 10;
 /// The bulk input that can be ahead of a small request in the inbox.
 const BULK_LANE_BYTES: usize = 1 << 20;
 
-/// What a command counts for in that lane besides its size, because many small ones take longer than a large one.
+/// The weight of a command in that lane besides its size, because many small ones take longer than a large one.
 const COMMAND_BYTES: usize = 2 << 10;
 
 /// The input of one connection that can wait for the node loop, and the least that one input counts for.

@@ -22,7 +22,7 @@ use crate::util::work::{self, WorkBudget};
 /// Subscribers to a pattern do not: they may expect a `dataStructure` on connecting.
 const MASTER: &str = "MasterBroker";
 
-/// What a new subscriber of an advisory topic has yet to be told of.
+/// The remaining advisories for a new subscriber of an advisory topic.
 #[derive(Debug)]
 pub(in crate::broker) struct Replay {
     subscriber: Key<Subscription>,

@@ -100,7 +100,7 @@ pub(in crate::broker) struct Survey {
     rest: Rest,
 }
 
-/// What a query has yet to look at. Some of it may be gone.
+/// The remaining part of a query. Some of its objects may be gone.
 #[derive(Debug)]
 enum Rest {
     /// With whether an empty map follows the last reply.

@@ -54,7 +54,7 @@ impl Bound {
     }
 }
 
-/// What an operator can do when this place is full.
+/// The operator's remedy when this place is full.
 pub(super) fn remedy(place: Place) -> &'static str {
     match place {
         Place::Topic(_) | Place::Space(Target::Topic(_), SpaceLimit::Share) => TOPIC_CURE,
