@@ -21,8 +21,9 @@ fn no_node_keeps_more_log_than_it_was_told_to() {
     let lines = "log_segment_bytes = \"1MiB\"\nlog_retention_bytes = \"8MiB\"";
     let cluster = Cluster::start_with(lines);
     let mut client = load::connect(&cluster.addresses());
-    let body = "x".repeat(1 << 20);
-    for _ in 0..200 {
+    // Ten of these fill a segment. A chunk of a large message could leave half of one unused.
+    let body = "x".repeat(100 << 10);
+    for _ in 0..2_048 {
         client.send("/queue/bulk", &body).unwrap();
     }
     for node in &cluster.nodes {
