@@ -1,4 +1,4 @@
-//! What the broker needs to know of every kind of command before it runs one.
+//! Classifies commands before the broker runs them.
 
 use crate::api::command::{BodyStep, Command, Disposition};
 use crate::api::ids::{Receipt, TransactionId};

@@ -1,4 +1,4 @@
-//! What a parsed selector costs to keep and to evaluate.
+//! The memory and the evaluation cost of a parsed selector.
 
 use super::expression::{Between, Expression, In, Like, Literal};
 use super::identifier::Identifier;

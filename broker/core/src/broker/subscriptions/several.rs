@@ -243,7 +243,7 @@ impl Broker {
         mut topics: BTreeSet<Key<Topic>>,
         mut queues: BTreeSet<Key<Feed>>,
     ) {
-        // What a topic has kept must reach the subscriber before anything new.
+        // A topic's earlier messages must reach the subscriber before new ones.
         let subscription = &self.clients.subscriptions[head];
         let (is_retroactive, weight) = (
             subscription.usage.is_retroactive,

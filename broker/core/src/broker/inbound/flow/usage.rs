@@ -20,7 +20,7 @@ use crate::util::slab::Key;
 /// What cannot be stored may take so many times the memory that everything else has to share.
 const MEMORY_FACTOR: u64 = 2;
 
-/// What counts against an allowance.
+/// The messages that count against an allowance.
 const CHARGED: &str = "dead letters and scheduled messages";
 
 /// The destinations that are named for a shared limit.

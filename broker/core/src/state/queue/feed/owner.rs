@@ -1,4 +1,4 @@
-//! What a feed belongs to: a queue, a durable subscription or a shared one.
+//! The owner of a feed: a queue, a durable subscription or a shared subscription.
 
 use std::sync::Arc;
 
