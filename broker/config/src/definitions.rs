@@ -91,10 +91,11 @@ impl Definitions {
         std::iter::once(&self.settings).chain(&self.tables)
     }
 
-    /// Whether an entry has a key for teams. A stored document with one needs a newer keyspace format.
-    pub fn has_teams(&self) -> bool {
-        let mut keys = self.entries().flat_map(|entry| entry.fields.keys());
-        keys.any(|key| key == "team_groups" || key == "total_bytes_max")
+    /// A key of these definitions that the previous release cannot parse. Storing one needs a newer keyspace format.
+    pub fn newer_key(&self) -> Option<&'static str> {
+        ["group_dispatch", "team_groups", "total_bytes_max"]
+            .into_iter()
+            .find(|key| self.entries().any(|entry| entry.fields.contains_key(*key)))
     }
 
     fn of_kind(&self, kind: &'static DefinitionKind) -> impl Iterator<Item = &Entry> {

@@ -2,6 +2,7 @@
 //! for and some settings. What a setting does, the core knows.
 
 pub mod effective;
+mod group_dispatch;
 pub mod reference;
 pub(crate) mod routing;
 mod slow_consumer;
@@ -20,6 +21,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::origin::Origin;
 use super::refusal::Refusal;
 use super::value::{Bytes, Factor, Interval, Percent, reads_like_a_flag};
+use group_dispatch::GroupMode;
 use routing::{Affix, Forwards, Persistence, Postfix, Prefixes};
 use slow_consumer::SlowWhen;
 use slow_subscriber::Overflow;
@@ -154,6 +156,9 @@ settings! {
     consumer_priority: bool => consumer_priority, "true", "useConsumerPriority";
     /// Treat every consumer as exclusive
     exclusive_consumers: bool => exclusive_consumers, "false", "allConsumersExclusiveByDefault";
+    /// `"sticky"` keeps each message group with one consumer; `"ordered"` delivers a message only after all earlier
+    /// messages of its group are finished, also through retries, and lets groups move between consumers
+    group_dispatch: GroupMode => group_dispatch, r#""sticky""#, "";
     /// `"drop"` discards the oldest messages of a topic subscriber that exceeds `spill_bytes_max` or the store's space;
     /// `"block"` keeps them and blocks producers
     slow_subscriber: Overflow => slow_subscriber, r#""drop""#, "";
@@ -284,6 +289,7 @@ const OF_ONE_KIND: &[(&str, DestinationKind)] = &[
     ("strict_order_dispatch", DestinationKind::Queue),
     ("consumer_priority", DestinationKind::Queue),
     ("exclusive_consumers", DestinationKind::Queue),
+    ("group_dispatch", DestinationKind::Queue),
     ("consumers_before_dispatch", DestinationKind::Queue),
     ("time_before_dispatch", DestinationKind::Queue),
     ("replay_when_no_consumers", DestinationKind::Queue),

@@ -64,6 +64,7 @@ pub use pattern::Pattern;
 pub use policy::advisories::AdvisorySet;
 pub use policy::eviction::EvictionStrategy;
 pub use policy::forward::{DeliveryMode, Forward};
+pub use policy::group_dispatch::GroupDispatch;
 pub use policy::letters::DeadLetterQueue;
 pub use policy::pending_max::SlowSubscriber;
 pub use policy::permission::{Permission, Permissions, Scope};

@@ -4,6 +4,7 @@ pub(crate) mod advisories;
 pub(crate) mod eviction;
 pub mod explain;
 pub(crate) mod forward;
+pub(crate) mod group_dispatch;
 mod history;
 pub(crate) mod letters;
 pub(crate) mod pending_max;
@@ -22,6 +23,7 @@ use crate::pattern::{Pattern, is_wild};
 use crate::policy::advisories::AdvisorySet;
 use crate::policy::eviction::EvictionStrategy;
 use crate::policy::forward::{DeliveryMode, Forward};
+use crate::policy::group_dispatch::GroupDispatch;
 use crate::policy::letters::DeadLetterQueue;
 use crate::policy::pending_max::{PendingLimits, PendingMax, SlowSubscriber};
 use crate::policy::permission::Permissions;
@@ -174,6 +176,8 @@ settings! {
     consumer_priority: bool = true;
     /// Of a queue: every consumer is exclusive.
     exclusive_consumers: bool = false;
+    /// Of a queue: how the messages of a group are delivered.
+    group_dispatch: GroupDispatch = GroupDispatch::Sticky;
     /// Of a topic: limits a subscriber's pending messages to this percentage of its prefetch; 0: no such limit.
     pending_prefetch_percent: u32 = 0;
     /// Of a topic: which messages a subscriber loses at a pending limit that a rule or the client has set.

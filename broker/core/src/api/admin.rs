@@ -90,8 +90,8 @@ pub struct NewDefinitions {
     /// The version that must be the current one.
     pub replaces: u64,
     pub document: Bytes,
-    /// Whether the document has `team_groups` or `total_bytes_max`.
-    pub has_teams: bool,
+    /// A key in the document that the previous release cannot parse.
+    pub newer_key: Option<&'static str>,
     pub user: String,
     pub summary: String,
 }

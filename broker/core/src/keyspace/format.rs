@@ -11,8 +11,8 @@ pub(crate) const KIND: u8 = b'V';
 /// The newest format that this release reads.
 pub const FORMAT: u32 = 9;
 
-/// Needed for definitions with `team_groups` or `total_bytes_max`, which earlier releases cannot parse.
-pub(crate) const TEAMS: u32 = 9;
+/// Needed for definitions with `group_dispatch`, `team_groups` or `total_bytes_max`, which earlier releases cannot parse.
+pub(crate) const NEWER_KEYS: u32 = 9;
 
 /// The format that every master records in its first batch, and that every member and site must read.
 pub const MINIMUM: u32 = 8;

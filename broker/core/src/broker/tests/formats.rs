@@ -52,23 +52,23 @@ fn a_newer_format_waits_until_every_node_can_read_it_and_then_stays_writable() {
 }
 
 #[test]
-fn definitions_with_teams_need_a_cluster_that_reads_them() {
+fn definitions_with_newer_keys_need_a_cluster_that_reads_them() {
     let mut harness = Harness::with(Limits::default());
-    let mut put = |replaces, has_teams, cluster| {
+    let mut put = |replaces, is_newer: bool, cluster| {
         harness.broker.set_cluster_format(cluster);
         let new = NewDefinitions {
             replaces,
             document: "document".into(),
-            has_teams,
+            newer_key: is_newer.then_some("group_dispatch"),
             user: String::new(),
             summary: String::new(),
         };
         let outcome = ask(&mut harness, Request::PutDefinitions(new.into()));
         (outcome.is_ok(), stored_format(&harness))
     };
-    assert_eq!(put(0, false, format::TEAMS), (true, MINIMUM));
+    assert_eq!(put(0, false, format::NEWER_KEYS), (true, MINIMUM));
     assert_eq!(put(1, true, MINIMUM), (false, MINIMUM));
-    assert_eq!(put(1, true, format::TEAMS), (true, format::TEAMS));
+    assert_eq!(put(1, true, format::NEWER_KEYS), (true, format::NEWER_KEYS));
 }
 
 #[test]

@@ -114,7 +114,7 @@ impl AdminHandle {
     ) -> Result<u64, AdminError> {
         let _turn = self.shared.reloader.turn.lock().await;
         let (own, version) = (self.own_config(), expected_version.saturating_add(1));
-        let has_teams = definitions.has_teams();
+        let newer_key = definitions.newer_key();
         let prepared = off_thread(move || {
             let document = Document::of(version, &definitions)?;
             let text = document.stored.document.clone();
@@ -124,7 +124,7 @@ impl AdminHandle {
         let new = NewDefinitions {
             replaces: expected_version,
             document,
-            has_teams,
+            newer_key,
             user: shortened(self.caller.label()),
             summary: shortened(summary),
         };

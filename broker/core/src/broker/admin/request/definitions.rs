@@ -25,9 +25,10 @@ impl Broker {
         if !self.admin.definitions.is_current(new.replaces, committed) {
             return Err(Failure::Outdated(new.replaces));
         }
-        if new.has_teams {
-            let (feature, batch) = ("team_groups or total_bytes_max", &mut self.outbox.encoder);
-            self.formats.require_format(format::TEAMS, feature, batch)?;
+        if let Some(key) = new.newer_key {
+            let batch = &mut self.outbox.encoder;
+            self.formats
+                .require_format(format::NEWER_KEYS, key, batch)?;
         }
         let revision = Revision {
             time_ms: self.now_ms,
