@@ -16,5 +16,6 @@ pub mod network;
 pub(crate) mod operation;
 pub(crate) mod refusal;
 pub(crate) mod resource;
+pub(crate) mod retry;
 pub(crate) mod schedule;
 pub(crate) mod team;

@@ -38,6 +38,7 @@ pub use api::handover::{DrainStep, Unfinished};
 pub use api::ids::{ConnectionId, DeliveryId, Receipt, SubscriptionId, TransactionId};
 pub use api::operation::{Action, Operation, Progress};
 pub use api::refusal::{BranchFault, Refusal};
+pub use api::retry::RetryTime;
 pub use api::schedule::{Repeat, Schedule};
 pub use api::team::Team;
 pub use api::{admin, command::DurableRequest, effect::DurableTerms, history, jms, mqtt, network};

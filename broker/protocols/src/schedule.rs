@@ -12,7 +12,7 @@ pub(crate) const PREFIX: &str = "AMQ_SCHEDULED_";
 /// What there is, for who wrote another.
 pub(crate) const KNOWN: &str = "the AMQ_SCHEDULED_ properties are DELAY, PERIOD, REPEAT and CRON";
 
-const DELAY: &str = "AMQ_SCHEDULED_DELAY";
+pub(crate) const DELAY: &str = "AMQ_SCHEDULED_DELAY";
 const PERIOD: &str = "AMQ_SCHEDULED_PERIOD";
 const REPEAT: &str = "AMQ_SCHEDULED_REPEAT";
 const CRON: &str = "AMQ_SCHEDULED_CRON";
@@ -109,7 +109,7 @@ impl<T: Deref<Target = str>> Words<T> {
 }
 
 /// A time that is over means now: who counts the milliseconds left may come below 0.
-fn milliseconds(name: &'static str, value: Option<&str>) -> Result<u64, Unclear> {
+pub(crate) fn milliseconds(name: &'static str, value: Option<&str>) -> Result<u64, Unclear> {
     let Some(value) = value else {
         return Ok(0);
     };

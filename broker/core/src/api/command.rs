@@ -15,6 +15,7 @@ use crate::api::ids::{DeliveryId, Receipt, SubscriptionId, TransactionId};
 use crate::api::mqtt;
 use crate::api::network::BridgeCommand;
 use crate::api::refusal::Refusal;
+use crate::api::retry::RetryTime;
 use crate::api::schedule::Schedule;
 use crate::message::survey::Encoding;
 use crate::message::xid::Xid;
@@ -528,6 +529,10 @@ pub enum Disposition {
     Expired,
     /// Not seen by the application: available again, and not counted as a delivery.
     Released,
+    /// Like `Rejected`, but the consumer's time replaces the policy's redelivery delay.
+    RejectedUntil(RetryTime),
+    /// Like `Released`, but the message waits until the consumer's time.
+    ReleasedUntil(RetryTime),
 }
 
 /// What an acknowledgement means where its subscription does not have the last delivery (any more).

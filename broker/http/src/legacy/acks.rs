@@ -7,7 +7,7 @@ use replicamq::host::AdminHandle;
 use replicamq::http::{ACK_ID_HEADER, AckError, AckMode, PendingAcks};
 
 use super::clients::connect;
-use super::feed::Lease;
+use super::feed::{Lease, Outcome};
 use crate::error::HttpError;
 
 #[derive(Debug, Default)]
@@ -40,20 +40,23 @@ impl Acks {
         Ok(response)
     }
 
-    /// Answers `action=ack` once the acknowledgement is committed.
+    /// Answers `action=ack` or `action=nack` once the outcome is committed.
     pub(super) async fn acknowledge(
         &self,
         admin: &AdminHandle,
-        id: &str,
+        (id, outcome): (&str, Outcome),
     ) -> Result<Response, HttpError> {
         let leases = self.0.take(&admin.caller().principal.name, id);
         if leases.is_err() {
             // A replica names the master instead.
             connect(admin).await?;
         }
-        let acks: Vec<_> = leases?.into_iter().map(Lease::ack).collect();
+        let acks: Vec<_> = leases?.into_iter().map(|it| it.settle(outcome)).collect();
         try_join_all(acks).await?;
-        Ok("Acknowledged".into_response())
+        Ok(match outcome {
+            Outcome::Ack => "Acknowledged".into_response(),
+            Outcome::Nack(_) => "Rejected".into_response(),
+        })
     }
 }
 

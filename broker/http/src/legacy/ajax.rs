@@ -39,8 +39,8 @@ pub(super) async fn handle(
         return Ok(rest::not_allowed("GET, POST"));
     }
     let mut form = Form::read(&admin, request, "/amq").await?;
-    if let Some(id) = form.ack_id() {
-        return clients.acks.acknowledge(&admin, id).await;
+    if let Some(acknowledgement) = form.acknowledgement()? {
+        return clients.acks.acknowledge(&admin, acknowledgement).await;
     }
     let identity = Identity::of(&admin, &visit, &form, Api::Ajax)?;
     let is_poll = form.method == Method::GET || form.is_true("poll");

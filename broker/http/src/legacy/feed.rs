@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::future::try_join_all;
 use replicamq::host::Pulled;
@@ -76,6 +77,14 @@ impl FeedReader {
     }
 }
 
+/// What a client reports about the messages of a response.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Outcome {
+    Ack,
+    /// They failed. The client may choose the delay of the retry.
+    Nack(Option<Duration>),
+}
+
 /// Unacknowledged messages, which return to their feed when this is dropped.
 #[derive(Debug)]
 pub(super) struct Lease {
@@ -109,9 +118,15 @@ impl Lease {
         self.messages.drain(..).for_each(Pulled::ack_nowait);
     }
 
-    /// Waits until the acknowledgements are committed.
-    pub(super) async fn ack(mut self) -> Result<(), Error> {
-        let acks: Vec<_> = self.messages.drain(..).map(Pulled::ack).collect();
+    /// Waits until the outcome is committed.
+    pub(super) async fn settle(mut self, outcome: Outcome) -> Result<(), Error> {
+        let settle = |pulled: Pulled| async move {
+            match outcome {
+                Outcome::Ack => pulled.ack().await,
+                Outcome::Nack(delay) => pulled.nack(delay).await,
+            }
+        };
+        let acks: Vec<_> = self.messages.drain(..).map(settle).collect();
         try_join_all(acks).await.map(drop)
     }
 

@@ -15,6 +15,7 @@ use replicamq::http::AckMode;
 use replicamq::{Body, Message};
 use replicamq_config::{Charset, utf8_or_latin1};
 
+use super::feed::Outcome;
 use crate::body::{PARAMETERS_MAX, check_form, too_many_parameters};
 use crate::error::HttpError;
 
@@ -154,12 +155,26 @@ impl Form {
         Ok(AckMode::parse(mode.as_deref(), timeout.as_deref())?)
     }
 
-    /// The id that the request acknowledges. In a request with a body, `action` and `ackId` are properties.
-    pub(super) fn ack_id(&self) -> Option<&str> {
+    /// The id that the request acknowledges or rejects. In a request with a body, `action` and `ackId` are properties.
+    pub(super) fn acknowledgement(&self) -> Result<Option<(&str, Outcome)>, HttpError> {
         let has_body =
             !self.content.is_empty() || self.get("body").or(self.get("message")).is_some();
-        let is_ack = self.method == Method::POST && self.get("action") == Some("ack") && !has_body;
-        self.get("ackId").filter(|_| is_ack)
+        let Some(id) = self
+            .get("ackId")
+            .filter(|_| self.method == Method::POST && !has_body)
+        else {
+            return Ok(None);
+        };
+        Ok(match self.get("action") {
+            Some("ack") => Some((id, Outcome::Ack)),
+            Some("nack") => {
+                let delay_ms =
+                    self.number::<i64>("AMQ_SCHEDULED_DELAY", "a number of milliseconds")?;
+                let delay = delay_ms.map(|ms| Duration::from_millis(ms.try_into().unwrap_or(0)));
+                Some((id, Outcome::Nack(delay)))
+            }
+            _ => None,
+        })
     }
 
     /// Removes the parameter `body`, or else the request body.

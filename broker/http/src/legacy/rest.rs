@@ -30,8 +30,8 @@ pub(super) async fn handle(
     request: Request,
 ) -> Result<Response, HttpError> {
     let mut form = Form::read(&admin, request, PATH).await?;
-    if let Some(id) = form.ack_id() {
-        return clients.acks.acknowledge(&admin, id).await;
+    if let Some(acknowledgement) = form.acknowledgement()? {
+        return clients.acks.acknowledge(&admin, acknowledgement).await;
     }
     let identity = Identity::of(&admin, &visit, &form, Api::Rest)?;
     match form.method {

@@ -58,7 +58,7 @@ const SCHEDULING: [(&str, &str); 5] = [
     ("x-opt-delivery-repeat", "AMQ_SCHEDULED_REPEAT"),
     ("x-opt-delivery-cron", "AMQ_SCHEDULED_CRON"),
 ];
-const DELIVERY_TIME: &str = "x-opt-delivery-time";
+pub(super) const DELIVERY_TIME: &str = "x-opt-delivery-time";
 
 const PRIORITY_DEFAULT: u8 = 4;
 const PRIORITY_MAX: u8 = 9;

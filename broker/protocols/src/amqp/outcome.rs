@@ -1,10 +1,11 @@
 //! Delivery states (OASIS AMQP 1.0, sections 3.4 and 4.5), and their meaning for the core.
 
-use replicamq_core::{Disposition, TransactionId};
+use replicamq_core::{Disposition, RetryTime, TransactionId};
 
 use super::descriptor;
-use super::fields::{Fields, required};
-use super::types::{DecodeError, Writer};
+use super::fields::{Fields, Map, required};
+use super::message::DELIVERY_TIME;
+use super::types::{DecodeError, Value, Writer};
 
 pub(super) const REJECTED: &str = "amqp:rejected:list";
 pub(super) const OUTCOMES: [&str; 4] = [
@@ -65,6 +66,8 @@ pub(super) struct State<'a> {
     pub(super) outcome: Option<Outcome>,
     /// The description or else the condition of a rejection's error.
     pub(super) cause: Option<&'a str>,
+    /// The time that a `modified` outcome chooses for the next delivery.
+    retry: Option<RetryTime>,
 }
 
 impl<'a> State<'a> {
@@ -86,14 +89,39 @@ impl<'a> State<'a> {
                 }
                 Some(Outcome::Rejected)
             }
-            Some((descriptor::MODIFIED, mut fields)) => Some(Outcome::Modified {
-                failed: fields.flag()?,
-                undeliverable: fields.flag()?,
-            }),
+            Some((descriptor::MODIFIED, mut fields)) => {
+                let (failed, undeliverable) = (fields.flag()?, fields.flag()?);
+                decoded.retry = retry_time(fields.map()?)?;
+                Some(Outcome::Modified {
+                    failed,
+                    undeliverable,
+                })
+            }
             Some(_) => return Err(DecodeError::Expected("a delivery state")),
         };
         Ok(decoded)
     }
+
+    /// The meaning of `outcome`, which is this state's or else the link's default.
+    pub(super) fn disposition(&self, outcome: Outcome) -> Disposition {
+        match (outcome.disposition(), self.retry) {
+            (Disposition::Rejected, Some(time)) => Disposition::RejectedUntil(time),
+            (Disposition::Released, Some(time)) => Disposition::ReleasedUntil(time),
+            (disposition, _) => disposition,
+        }
+    }
+}
+
+/// Reads the annotation as RabbitMQ 4.3 defines it: a Unix time in milliseconds.
+fn retry_time(annotations: Map<'_>) -> Result<Option<RetryTime>, DecodeError> {
+    const EXPECTED: &str =
+        "a timestamp or an integer of milliseconds since 1970 in x-opt-delivery-time";
+    let time_ms = match annotations.get(DELIVERY_TIME) {
+        None | Some(Value::Null) => return Ok(None),
+        Some(Value::Timestamp(time_ms)) => i128::from(time_ms),
+        Some(other) => required(other.integer(), EXPECTED)?,
+    };
+    Ok(Some(RetryTime::at(time_ms.try_into().unwrap_or(0))))
 }
 
 /// An id that the broker cannot have issued becomes 0, which no transaction has.

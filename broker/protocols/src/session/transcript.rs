@@ -197,9 +197,9 @@ fn show_credit(credit: Credit) -> String {
 fn show_acknowledge(acknowledge: &Acknowledge) -> String {
     let word = match acknowledge.disposition {
         Disposition::Accepted => "accept",
-        Disposition::Rejected => "reject",
+        Disposition::Rejected | Disposition::RejectedUntil(_) => "reject",
         Disposition::Poisoned => "poison",
-        Disposition::Released => "release",
+        Disposition::Released | Disposition::ReleasedUntil(_) => "release",
         Disposition::Expired => "expire",
     };
     let covered = match &acknowledge.absent {
@@ -210,9 +210,16 @@ fn show_acknowledge(acknowledge: &Acknowledge) -> String {
         ),
         Absent::Recovered(first, last) => format!("{last}{}", field("from", first.as_ref())),
     };
+    let retry_ms = match acknowledge.disposition {
+        Disposition::RejectedUntil(time) | Disposition::ReleasedUntil(time) => {
+            Some(time.delay_ms(0))
+        }
+        _ => None,
+    };
     format!(
-        "{word} {}-{covered}{}{}{}",
+        "{word} {}-{covered}{}{}{}{}",
         acknowledge.subscription.0,
+        field("retry", retry_ms),
         field("cause", acknowledge.cause.as_ref()),
         field("transaction", acknowledge.transaction.map(|each| each.0)),
         owed(acknowledge.receipt),

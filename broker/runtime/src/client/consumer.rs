@@ -8,6 +8,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{FutureExt, Stream, StreamExt};
@@ -224,6 +225,12 @@ fn reject(session: &Session, delivery: &core::Delivery, reason: String) {
     }));
 }
 
+/// A failed delivery, with the delay of its retry if the consumer chooses one.
+fn rejection(delay: Option<Duration>) -> Disposition {
+    let time = delay.map(|delay| core::RetryTime::after(super::message::milliseconds(delay)));
+    time.map_or(Disposition::Rejected, Disposition::RejectedUntil)
+}
+
 impl Stream for Consumer {
     type Item = Result<Delivery, Error>;
 
@@ -299,6 +306,14 @@ impl Delivery {
     /// Returns the message for redelivery. After the policy's redelivery limit it goes to the dead-letter queue.
     pub async fn nack(mut self) -> Result<(), Error> {
         self.acknowledge.disposition = Disposition::Rejected;
+        self.settle(None).await
+    }
+
+    /// Like [`Self::nack`], but the message is redelivered after `delay` instead of the policy's redelivery delay.
+    ///
+    /// The policy's `redelivery_delay_max` limits the delay. It does not apply to a non-durable topic subscription.
+    pub async fn nack_after(mut self, delay: Duration) -> Result<(), Error> {
+        self.acknowledge.disposition = rejection(Some(delay));
         self.settle(None).await
     }
 

@@ -243,9 +243,11 @@ fn record(tracer: &SdkTracer, span: &Span) {
         None if span.stage != SpanStage::Deliver => "",
         None => "unacknowledged",
         Some(Disposition::Accepted) => "acknowledged",
-        Some(Disposition::Released) => "released",
+        Some(Disposition::Released | Disposition::ReleasedUntil(_)) => "released",
         Some(Disposition::Expired) => "expired",
-        Some(Disposition::Rejected | Disposition::Poisoned) => "rejected",
+        Some(Disposition::Rejected | Disposition::RejectedUntil(_) | Disposition::Poisoned) => {
+            "rejected"
+        }
     };
     let name =
         Address::parse(&span.destination, usize::MAX).map_or(&*span.destination, |it| it.name);

@@ -21,6 +21,7 @@ use crate::state::entry::{Entry, Held};
 use crate::state::outbox::Safe;
 use crate::state::queue::feed::{Feed, Owner};
 use crate::state::queue::groups;
+use crate::state::queue::redelivery::Wait;
 use crate::state::transaction::{Acknowledged, Transaction};
 use crate::util::slab::Key;
 
@@ -60,7 +61,7 @@ impl Broker {
             return self.acknowledge_jms(key, acknowledge, &Details::default(), effects);
         }
         self.check_not_taken(key, acknowledge)?;
-        let covered = self.covered(key, acknowledge)?;
+        let covered = self.clients.subscriptions[key].covered(acknowledge)?;
         match self.without_withheld(key, &covered) {
             None => self.settle_ranges(key, acknowledge, [covered], effects),
             Some(parts) => self.settle_ranges(key, acknowledge, parts, effects),
@@ -300,52 +301,6 @@ impl Broker {
         Err(Refusal::DeliveryUnknown)
     }
 
-    /// Which deliveries an acknowledgement is for.
-    fn covered(
-        &self,
-        key: Key<Subscription>,
-        acknowledge: &Acknowledge,
-    ) -> Result<RangeInclusive<DeliveryId>, Refusal> {
-        let subscription = &self.clients.subscriptions[key];
-        let outstanding = &subscription.outstanding;
-        let of_message = |id: &str| {
-            let mut those = outstanding.iter();
-            let found = those.find(|(_, entry)| *entry.message.id == *id);
-            found.map(|(delivery, _)| *delivery)
-        };
-        let (first, last) = match &acknowledge.absent {
-            Absent::Recovered(first, last) => {
-                let all = Some(DeliveryId(0));
-                let first = first.as_ref().map_or(all, |id| of_message(id));
-                let found = first.zip(of_message(last));
-                let (first, last) = found.ok_or(Refusal::DeliveryUnknown)?;
-                (Some(first), last)
-            }
-            Absent::Refused if !outstanding.contains_key(&acknowledge.delivery) => {
-                return Err(Refusal::DeliveryUnknown);
-            }
-            Absent::Refused | Absent::Settled | Absent::Jms(_) => {
-                (acknowledge.first, acknowledge.delivery)
-            }
-        };
-        let first = first.unwrap_or(match subscription.mode {
-            AcknowledgeMode::Cumulative => DeliveryId(0),
-            AcknowledgeMode::Individual | AcknowledgeMode::Auto => last,
-        });
-        let is_batch = acknowledge.count.is_some_and(|count| count > 1);
-        if first > last && !(is_batch && acknowledge.absent == Absent::Settled) {
-            return Err(Refusal::DeliveryUnknown);
-        }
-        // These are copies, which are not redelivered, so the client's order does not matter.
-        let (first, last) = (first.min(last), first.max(last));
-        let is_copied = matches!(subscription.source, Source::Topic(_));
-        if is_batch && is_copied && acknowledge.transaction.is_none() {
-            // What its listener failed at before this batch its client has dropped without a word.
-            return Ok(DeliveryId(0)..=last);
-        }
-        Ok(first..=last)
-    }
-
     pub(in crate::broker) fn acknowledged(
         &self,
         key: Key<Subscription>,
@@ -463,14 +418,20 @@ impl Broker {
                 self.give_back(source, acknowledged.subscription, entry);
                 Safe::Now
             }
+            (source @ (Source::Feed(_) | Source::Topic(_)), Disposition::ReleasedUntil(time)) => {
+                let mut entry = acknowledged.entry;
+                entry.deliveries -= 1;
+                self.redeliver(source, acknowledged.subscription, entry, Wait::Chosen(time))
+            }
             // Clients of JMS give up a copy that only one application missed. Its message is no dead letter.
             (Source::Topic(_), Disposition::Poisoned) if acknowledged.is_kept => {
                 self.count_discard(DiscardReason::Rejected, &entry.message);
                 Safe::Now
             }
-            (Source::Feed(_) | Source::Topic(_), Disposition::Rejected | Disposition::Poisoned) => {
-                self.fail(acknowledged)
-            }
+            (
+                Source::Feed(_) | Source::Topic(_),
+                Disposition::Rejected | Disposition::RejectedUntil(_) | Disposition::Poisoned,
+            ) => self.fail(acknowledged),
         }
     }
 

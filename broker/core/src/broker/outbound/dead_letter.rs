@@ -22,6 +22,7 @@ use crate::state::discard::{DiscardReason, Removal, RemovalReason};
 use crate::state::duplicate::digest;
 use crate::state::outbox::Safe;
 use crate::state::queue::feed::{Feed, Owner};
+use crate::state::queue::redelivery::Wait;
 use crate::state::space::ledger::Holder;
 use crate::state::topic::Topic;
 use crate::state::transaction::{Acknowledged, Prepared, Target};
@@ -95,14 +96,18 @@ impl Broker {
             && (entry.failures <= redeliveries_max
                 || self.redelivers_without_limit(subscription, &policy));
         let is_at_rest = self.is_at_rest(source, &entry.message);
-        let rests = is_at_rest && is_poisoned;
-        if rests {
-            // JMS clients refuse by themselves what they had too often, and would do so without end.
-            (entry.deliveries, entry.failures) = (1, 0);
-        }
+        let wait = match disposition {
+            Disposition::RejectedUntil(time) => Wait::Chosen(time),
+            Disposition::Poisoned if is_at_rest => {
+                // JMS clients refuse by themselves what they had too often, and would do so without end.
+                (entry.deliveries, entry.failures) = (1, 0);
+                Wait::Rest
+            }
+            _ => Wait::Policy,
+        };
         // One acknowledgement may refuse more than a batch holds: the rest is refused again.
         if may_come_again || is_at_rest || self.is_batch_full() {
-            return self.redeliver(source, subscription, entry, rests);
+            return self.redeliver(source, subscription, entry, wait);
         }
         let (removal, mut safe) = self.bury(source, entry.sequence, &entry.message, &cause);
         let removal = removal.by(subscription);

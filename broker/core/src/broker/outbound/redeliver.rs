@@ -27,7 +27,7 @@ use crate::state::discard::RemovalReason;
 use crate::state::entry::{Entry, Held};
 use crate::state::outbox::Safe;
 use crate::state::queue::feed::Feed;
-use crate::state::queue::redelivery::{Counts, Failed};
+use crate::state::queue::redelivery::{Counts, Failed, Wait};
 use crate::util::slab::Key;
 
 /// Waits that end in one tick.
@@ -262,7 +262,7 @@ impl Broker {
         source: Source,
         subscription: Key<Subscription>,
         entry: Entry,
-        rests: bool,
+        wait: Wait,
     ) -> Safe {
         let key = match source {
             Source::Feed(key) if entry.held != Held::Copy => Some(key),
@@ -274,10 +274,7 @@ impl Broker {
             return Safe::Now;
         };
         let feed = &mut self.feeds[key];
-        let mut delay_ms = feed.policy.redelivery_delay(entry.sequence, entry.failures);
-        if rests {
-            delay_ms = feed.failed.rest(delay_ms);
-        }
+        let delay_ms = feed.failed.delay(&feed.policy, &entry, wait, self.now_ms);
         let due_ms = match (delay_ms, entry.message.expires_ms) {
             (0, _) => 0,
             (_, 0) => self.now_ms.saturating_add(delay_ms).min(NUMBER_MAX),

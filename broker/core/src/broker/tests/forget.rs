@@ -212,10 +212,8 @@ fn copies_may_outlive_their_topic() {
             Disposition::Accepted | Disposition::Expired => {
                 assert_eq!((again.len(), names(&harness).len()), (0, 0));
             }
-            Disposition::Rejected | Disposition::Released => {
-                assert_eq!(again, ["2"], "for who is still there");
-            }
             Disposition::Poisoned => assert_eq!(harness.depth("ActiveMQ.DLQ"), 2),
+            _ => assert_eq!(again, ["2"], "for who is still there"),
         }
     }
 }

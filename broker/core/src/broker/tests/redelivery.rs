@@ -2,7 +2,7 @@
 
 use super::harness::*;
 use super::operate::operation;
-use crate::{Action, Delivery, Limits, Policies, Settings};
+use crate::{Action, Delivery, Disposition, Limits, Policies, RetryTime, Settings};
 
 /// A queue, and a topic with a durable subscription.
 const PLACES: [&str; 2] = ["/queue/q", "/topic/t"];
@@ -331,7 +331,7 @@ fn a_transaction_that_is_given_up_lets_all_of_it_wait() {
     let mut harness = with_messages("q", waiting(), 2, 2);
     harness.begin(B, 1);
     for delivery in harness.delivered() {
-        harness.settle_delivery(&delivery, crate::Disposition::Accepted, Some(1));
+        harness.settle_delivery(&delivery, Disposition::Accepted, Some(1));
     }
     harness.abort(B, 1);
     assert_eq!(after(&mut harness, 99), []);
@@ -413,7 +413,7 @@ fn a_new_master_takes_a_wait_without_end() {
 fn a_dead_letter_that_is_refused_for_good_rests_and_comes_as_if_it_were_new() {
     let mut harness = with_messages("ActiveMQ.DLQ", Limits::default(), 2, 1);
     let poisoned = only(&mut harness);
-    harness.settle_delivery(&poisoned, crate::Disposition::Poisoned, None);
+    harness.settle_delivery(&poisoned, Disposition::Poisoned, None);
     let next = only(&mut harness);
     assert_eq!(body(&next), "1");
     harness.accept(&next);
@@ -423,4 +423,117 @@ fn a_dead_letter_that_is_refused_for_good_rests_and_comes_as_if_it_were_new() {
     subscribe(&mut harness, "ActiveMQ.DLQ", 1);
     assert_eq!(after(&mut harness, 29_999), []);
     assert_eq!(after(&mut harness, 1), [("0".to_owned(), 1)]);
+}
+
+const DAY_MS: u64 = 86_400_000;
+
+fn rejected_for(delay_ms: u64) -> Disposition {
+    Disposition::RejectedUntil(RetryTime::after(delay_ms))
+}
+
+fn take_over(harness: &mut Harness, place: &str) {
+    harness.run();
+    harness.fail_over(0);
+    connect(harness);
+    subscribe(harness, place, 3);
+}
+
+#[test]
+fn a_chosen_delay_replaces_that_of_the_policy_for_one_failure() {
+    for (place, delay_ms) in PLACES.into_iter().flat_map(|it| [(it, 10), (it, 5_000)]) {
+        let mut harness = with_messages(place, waiting(), 1, 1);
+        let first = only(&mut harness);
+        harness.settle_delivery(&first, rejected_for(delay_ms), None);
+        assert_eq!(after(&mut harness, delay_ms - 1), []);
+        assert_eq!(after(&mut harness, 1), [("0".to_owned(), 1)]);
+        let second = only(&mut harness);
+        harness.reject(&second);
+        assert_eq!(after(&mut harness, 299), []);
+        assert_eq!(after(&mut harness, 1), [("0".to_owned(), 2)]);
+        let last = only(&mut harness);
+        harness.settle_delivery(&last, rejected_for(delay_ms), None);
+        harness.run();
+        assert_eq!(harness.depth("ActiveMQ.DLQ"), 1);
+    }
+}
+
+#[test]
+fn a_message_that_is_released_until_a_time_never_fails() {
+    for place in PLACES {
+        let mut harness = with_messages(place, waiting(), 1, 1);
+        for round in 0..5 {
+            let delivery = only(&mut harness);
+            let time = RetryTime::at(harness.now_ms + 1_000);
+            harness.settle_delivery(&delivery, Disposition::ReleasedUntil(time), None);
+            if round % 2 == 0 {
+                take_over(&mut harness, place);
+            }
+            assert_eq!(after(&mut harness, 999), []);
+            assert_eq!(after(&mut harness, 1), [("0".to_owned(), 0)]);
+        }
+        let delivery = only(&mut harness);
+        let past = RetryTime::at(harness.now_ms - 1);
+        harness.settle_delivery(&delivery, Disposition::RejectedUntil(past), None);
+        let last = only(&mut harness);
+        harness.accept(&last);
+        harness.run();
+        assert_eq!((harness.depth("ActiveMQ.DLQ"), failures(&harness)), (0, 0));
+    }
+}
+
+/// The first four messages wait in memory, and the others are parked. Later ones are due earlier.
+#[test]
+fn chosen_delays_end_in_their_own_order_and_at_the_longest_delay() {
+    let delays = [u64::MAX, 30, 7_200_000, 10, 2 * DAY_MS, 3_600_000, 20];
+    for (place, fails_over) in PLACES.into_iter().flat_map(|it| [(it, false), (it, true)]) {
+        let limits = Limits {
+            failed_max: 4,
+            ..Limits::default()
+        };
+        let mut harness = with_messages(place, limits, 7, 7);
+        let start_ms = harness.now_ms;
+        for (delivery, delay_ms) in harness.delivered().iter().zip(delays) {
+            harness.settle_delivery(delivery, rejected_for(delay_ms), None);
+            assert_eq!(after(&mut harness, 0), []);
+        }
+        assert_eq!(harness.stored(b'e'), 3);
+        if fails_over {
+            take_over(&mut harness, place);
+        }
+        for (delay_ms, due) in [
+            (10, "3"),
+            (20, "6"),
+            (30, "1"),
+            (3_600_000, "5"),
+            (7_200_000, "2"),
+            (DAY_MS, "04"),
+        ] {
+            harness.now_ms = start_ms + delay_ms - 1;
+            assert_eq!(after(&mut harness, 0), [], "before {delay_ms}");
+            let seen = after(&mut harness, 1);
+            assert_eq!(seen.into_iter().map(|it| it.0).collect::<String>(), due);
+            for delivery in harness.delivered() {
+                harness.accept(&delivery);
+            }
+            harness.run();
+        }
+    }
+}
+
+#[test]
+fn a_chosen_delay_begins_at_the_commit_and_an_abort_discards_it() {
+    for (commits, delay_ms) in [(true, 5_000), (false, 100)] {
+        let mut harness = with_messages("q", waiting(), 1, 1);
+        let delivery = only(&mut harness);
+        harness.begin(B, 1);
+        harness.settle_delivery(&delivery, rejected_for(5_000), Some(1));
+        assert_eq!(after(&mut harness, 6_000), []);
+        if commits {
+            harness.commit_transaction(B, 1);
+        } else {
+            harness.abort(B, 1);
+        }
+        assert_eq!(after(&mut harness, delay_ms - 1), []);
+        assert_eq!(after(&mut harness, 1), [("0".to_owned(), 1)]);
+    }
 }

@@ -1,18 +1,68 @@
-//! Matches the ends of a JMS acknowledgement with deliveries. A number alone is not enough, because the
+//! Matches the ends of an acknowledgement with deliveries. For JMS, a number alone is not enough, because the
 //! client keeps copies from earlier connections, and another broker may have used the same numbers.
+
+use std::ops::RangeInclusive;
 
 use replicamq_proto::store::v1::Message;
 
 use super::ranges::{Claim, End};
 use super::{Source, Subscription};
-use crate::api::command::{Absent, Acknowledge, Disposition};
+use crate::api::command::{Absent, Acknowledge, AcknowledgeMode, Disposition};
 use crate::api::ids::DeliveryId;
 use crate::api::jms::Traits;
+use crate::api::refusal::Refusal;
 use crate::message::header::{DEAD_LETTER_COPY, header};
 use crate::state::transaction::Acknowledged;
 
 /// The longest string that every OpenWire client can send back.
 const ID_BYTES_MAX: usize = 32_766;
+
+impl Subscription {
+    /// Which deliveries an acknowledgement is for.
+    #[inline]
+    pub(crate) fn covered(
+        &self,
+        acknowledge: &Acknowledge,
+    ) -> Result<RangeInclusive<DeliveryId>, Refusal> {
+        let outstanding = &self.outstanding;
+        let of_message = |id: &str| {
+            let mut those = outstanding.iter();
+            let found = those.find(|(_, entry)| *entry.message.id == *id);
+            found.map(|(delivery, _)| *delivery)
+        };
+        let (first, last) = match &acknowledge.absent {
+            Absent::Recovered(first, last) => {
+                let all = Some(DeliveryId(0));
+                let first = first.as_ref().map_or(all, |id| of_message(id));
+                let found = first.zip(of_message(last));
+                let (first, last) = found.ok_or(Refusal::DeliveryUnknown)?;
+                (Some(first), last)
+            }
+            Absent::Refused if !outstanding.contains_key(&acknowledge.delivery) => {
+                return Err(Refusal::DeliveryUnknown);
+            }
+            Absent::Refused | Absent::Settled | Absent::Jms(_) => {
+                (acknowledge.first, acknowledge.delivery)
+            }
+        };
+        let first = first.unwrap_or(match self.mode {
+            AcknowledgeMode::Cumulative => DeliveryId(0),
+            AcknowledgeMode::Individual | AcknowledgeMode::Auto => last,
+        });
+        let is_batch = acknowledge.count.is_some_and(|count| count > 1);
+        if first > last && !(is_batch && acknowledge.absent == Absent::Settled) {
+            return Err(Refusal::DeliveryUnknown);
+        }
+        // These are copies, which are not redelivered, so the client's order does not matter.
+        let (first, last) = (first.min(last), first.max(last));
+        let is_copied = matches!(self.source, Source::Topic(_));
+        if is_batch && is_copied && acknowledge.transaction.is_none() {
+            // What its listener failed at before this batch its client has dropped without a word.
+            return Ok(DeliveryId(0)..=last);
+        }
+        Ok(first..=last)
+    }
+}
 
 /// The deliveries that an acknowledgement can name.
 #[derive(Debug, Clone, Copy)]

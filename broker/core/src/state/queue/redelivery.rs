@@ -7,6 +7,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::api::retry::RetryTime;
 use crate::limits::Limits;
 use crate::policy::Policy;
 use crate::state::entry::{Entry, Held, Memory};
@@ -24,6 +25,17 @@ const PARKED_WORDS_FACTOR: usize = 25;
 
 /// How often a message was delivered, and how often given back on purpose.
 pub(crate) type Counts = (u32, u32);
+
+/// What decides the delay of a returned message.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Wait {
+    Policy,
+    /// The policy's delay, but at least `REST_MS`.
+    Rest,
+    /// The consumer's time, up to the policy's longest delay. A longer wait would count as due, because it looks
+    /// like a clock that was set back.
+    Chosen(RetryTime),
+}
 
 impl Policy {
     /// How long a message waits that has failed so often: each a little longer or shorter than others, if
@@ -189,6 +201,18 @@ impl Failed {
     /// Whether the store has no counts.
     pub(crate) fn is_empty(&self) -> bool {
         self.counts.is_empty()
+    }
+
+    /// How long a returned message waits.
+    pub(crate) fn delay(&mut self, policy: &Policy, entry: &Entry, wait: Wait, now_ms: u64) -> u64 {
+        let configured_ms = || policy.redelivery_delay(entry.sequence, entry.failures);
+        match wait {
+            Wait::Policy => configured_ms(),
+            Wait::Rest => self.rest(configured_ms()),
+            Wait::Chosen(time) => time
+                .delay_ms(now_ms)
+                .min(policy.redelivery_delay_mean_longest()),
+        }
     }
 
     /// The delay of a message that is to be out of the way for a while.

@@ -182,7 +182,7 @@ impl Session {
         outcome: Outcome,
         state: &State<'_>,
     ) -> Option<DeliveryId> {
-        let disposition = outcome.disposition();
+        let disposition = state.disposition(outcome);
         let adjacent = LastAcknowledged {
             commands: self.commands.len(),
             sequence: delivery.sequence - 1,

@@ -2,12 +2,13 @@
 //! needless is ignored.
 
 use replicamq_core::{
-    Absent, Acknowledge, AcknowledgeMode, Command, DeliveryId, Difference, Disposition,
+    Absent, Acknowledge, AcknowledgeMode, Command, DeliveryId, Difference, Disposition, RetryTime,
     SubscriptionId, TransactionId,
 };
 
 use super::subscriptions::{Name, Subscription};
-use super::{Fault, Session, boolean, present, required};
+use super::{Fault, Session, boolean, invalid, present, required};
+use crate::schedule::{DELAY, milliseconds};
 use crate::stomp::{Frame, Verb, Version};
 
 const REQUEUE: &str = "requeue";
@@ -33,6 +34,10 @@ impl Session {
             return Err(Fault::NotInVersion { verb, version });
         }
         let transaction = self.transaction_of(frame.header("transaction"))?;
+        let disposition = match verb {
+            Verb::Nack => self.rejection(frame)?,
+            _ => Disposition::Accepted,
+        };
         let found = match self.version {
             Version::V1_2 => self.by_ack(frame)?,
             Version::V1_0 | Version::V1_1 => self.by_message_id(frame, transaction)?,
@@ -43,7 +48,7 @@ impl Session {
         };
         let has_failed =
             std::mem::take(&mut self.recovery.has_failed_result) && transaction.is_none();
-        let disposition = match self.disposition(frame) {
+        let disposition = match disposition {
             Disposition::Accepted if has_failed => Disposition::Rejected,
             chosen => chosen,
         };
@@ -144,17 +149,18 @@ impl Session {
         Ok(found)
     }
 
-    /// What becomes of the message. RabbitMQ's header says whether it shall come again.
-    fn disposition(&self, frame: &Frame) -> Disposition {
-        if frame.verb == Verb::Ack {
-            return Disposition::Accepted;
-        }
+    /// What a NACK does with the message. RabbitMQ's header says whether it is redelivered, and a delay implies that.
+    fn rejection(&self, frame: &Frame) -> Result<Disposition, Fault> {
+        let delay = frame.header(DELAY);
+        let delay_ms = milliseconds(DELAY, delay)
+            .map_err(|it| invalid(Verb::Nack, it.name, &it.value, it.expected))?;
         let requeue = frame.header(REQUEUE);
         let requeue = requeue.and_then(|value| boolean(Verb::Nack, REQUEUE, value).ok());
-        if requeue.unwrap_or(!self.selects(Difference::StompNack)) {
-            Disposition::Rejected
-        } else {
-            Disposition::Poisoned
-        }
+        Ok(match (requeue, delay) {
+            (Some(false), _) => Disposition::Poisoned,
+            (_, Some(_)) => Disposition::RejectedUntil(RetryTime::after(delay_ms)),
+            (None, None) if self.selects(Difference::StompNack) => Disposition::Poisoned,
+            (_, None) => Disposition::Rejected,
+        })
     }
 }

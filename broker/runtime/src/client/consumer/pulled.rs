@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
+use std::time::Duration;
 
 use replicamq_core::{self as core, Acknowledge, Command, Disposition};
 
-use super::{Consumer, Delivery, decode};
+use super::{Consumer, Delivery, decode, rejection};
 use crate::Error;
 use crate::client::Stored;
 use crate::client::mailbox::Session;
@@ -96,8 +97,18 @@ impl Pulled {
 
     /// Acknowledges the message, and waits until that is committed.
     pub async fn ack(self) -> Result<(), Error> {
+        self.settle(Disposition::Accepted).await
+    }
+
+    /// Counts a failed delivery, and waits until that is committed. `delay` replaces the policy's redelivery delay.
+    pub async fn nack(self, delay: Option<Duration>) -> Result<(), Error> {
+        self.settle(rejection(delay)).await
+    }
+
+    async fn settle(self, disposition: Disposition) -> Result<(), Error> {
         let acknowledge = |receipt| {
             Command::Acknowledge(Acknowledge {
+                disposition,
                 receipt: Some(receipt),
                 ..self.acknowledgement()
             })

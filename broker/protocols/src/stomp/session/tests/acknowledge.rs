@@ -72,6 +72,26 @@ fn a_nack_may_say_that_the_message_shall_not_come_again() {
 }
 
 #[test]
+fn a_nack_may_choose_the_delay_of_the_retry() {
+    for (headers, expected) in [
+        ("500", "reject 1-12 retry=500"),
+        ("-5", "reject 1-12 retry=0"),
+        ("500\nrequeue:false", "poison 1-12"),
+        ("500\ntransaction:t", "reject 1-12 retry=500 transaction=1"),
+    ] {
+        for (version, id) in [
+            (Version::V1_2, "id:1-12"),
+            (Version::V1_1, "subscription:s\nmessage-id:m\\c2"),
+        ] {
+            let mut talk = with_deliveries(version, "client");
+            talk.says("BEGIN\ntransaction:t\n\n\0");
+            talk.says(&format!("NACK\n{id}\nAMQ_SCHEDULED_DELAY:{headers}\n\n\0"));
+            assert_eq!(talk.hears(), ["begin 1", expected]);
+        }
+    }
+}
+
+#[test]
 fn in_1_1_subscription_and_message_id_do() {
     let mut talk = with_deliveries(Version::V1_1, "client-individual");
     for text in [
@@ -117,7 +137,13 @@ fn in_1_0_the_message_id_is_enough() {
 }
 
 /// What is said, and what the answer must name.
-const IN_VAIN: [(Version, &str, &str, &str); 8] = [
+const IN_VAIN: [(Version, &str, &str, &str); 9] = [
+    (
+        Version::V1_2,
+        "client",
+        "NACK\nid:1-11\nAMQ_SCHEDULED_DELAY:5s\n\n\0",
+        "AMQ_SCHEDULED_DELAY:5s of NACK is not a number of milliseconds",
+    ),
     (
         Version::V1_0,
         "client",
