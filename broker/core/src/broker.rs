@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use crate::api::command::{BodyStep, Command, Peer};
-use crate::api::effect::Effect;
+use crate::api::effect::{Effect, LoadRequest};
 use crate::api::ids::{ConnectionId, Receipt};
 use crate::api::refusal::Refusal;
 use crate::keyspace;
+use crate::keyspace::message::Log;
 use crate::limits::Limits;
 use crate::state::agenda::{Agenda, Reading};
 use crate::state::connection::behavior::{Behavior, OnRefusal};
@@ -23,6 +24,7 @@ use crate::state::history::History;
 use crate::state::mqtt::Mqtt;
 use crate::state::network::Network;
 use crate::state::outbox::{Outbox, Safe};
+use crate::state::queue::backlog::Page;
 use crate::state::queue::feed::{Feed, Lane};
 use crate::state::reached::ReachedLimits;
 use crate::state::spans::Spans;
@@ -166,6 +168,25 @@ struct Loads {
     last_token: u64,
 }
 
+impl Loads {
+    /// The token that [`Self::begin`] gives to the next read.
+    fn next_token(&self) -> u64 {
+        self.last_token + 1
+    }
+
+    fn begin(&mut self, purpose: LoadFor, log: Log, page: &Page) -> Effect {
+        self.last_token += 1;
+        self.pending.insert(self.last_token, purpose);
+        Effect::Load(LoadRequest {
+            token: self.last_token,
+            from: log.key_bytes(page.from),
+            to: log.key_bytes(page.to),
+            pairs_max: page.messages_max,
+            bytes_max: page.bytes_max,
+        })
+    }
+}
+
 #[derive(Debug, Clone, Copy)]
 enum LoadFor {
     Feed(Key<Feed>, Lane),
@@ -174,6 +195,7 @@ enum LoadFor {
     Schedule(Reading),
     Failed(Key<Feed>),
     Parked(Key<Feed>),
+    Ordered(Key<Feed>),
     Recount,
     Operation,
     Request,

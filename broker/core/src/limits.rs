@@ -121,6 +121,9 @@ pub struct Limits {
     pub groups_max: usize,
     /// The same over all queues: one that has none may have one. Each costs about 80 bytes of memory.
     pub groups_in_all_max: usize,
+    /// The unfinished messages of all ordered queues whose groups are known. At this limit, a queue with more than a
+    /// few of them looks no further until some are finished.
+    pub ordered_messages_max: usize,
     /// The memory of the selectors of all subscriptions, connected or not.
     pub selectors_bytes_max: usize,
     /// Bytes of the messages that one topic keeps for retroactive consumers.
@@ -233,6 +236,7 @@ impl Default for Limits {
             waiting_memory_bytes: 16 << 20,
             groups_max: 65_536,
             groups_in_all_max: 1_000_000,
+            ordered_messages_max: 4_000_000,
             selectors_bytes_max: 64 << 20,
             topic_recovery_bytes_max: 4 << 20,
             recovery_bytes_max: 64 << 20,

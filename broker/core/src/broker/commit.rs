@@ -183,6 +183,9 @@ impl Broker {
             Some(LoadFor::Browse(key)) => self.browse_loaded(key, pairs, more, effects),
             Some(LoadFor::Failed(key)) => self.failed_loaded(key, (pairs, more), effects),
             Some(LoadFor::Parked(key)) => self.parked_loaded(key, (pairs, more), effects),
+            Some(LoadFor::Ordered(key)) => {
+                self.ordered_loaded((token, key), (pairs, more), effects)
+            }
             Some(LoadFor::Sweep(key)) => {
                 self.sweep_loaded(token, key, (pairs, more));
                 self.sweep_on(effects);

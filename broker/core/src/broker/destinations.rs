@@ -8,4 +8,3 @@ pub(super) mod forget;
 mod long_name;
 pub(super) mod temporary;
 pub(super) mod visible;
-pub(super) mod wildcard_queue;

@@ -9,6 +9,7 @@ pub(super) mod drain;
 pub(super) mod expiry;
 pub(super) mod fan_out;
 pub(super) mod gather;
+pub(super) mod grouped;
 pub(super) mod parking;
 pub(super) mod redeliver;
 pub(super) mod slow;

@@ -118,5 +118,12 @@ impl Broker {
         if becomes_lasting && matches!(feed.owner, Owner::Queue(_)) {
             self.outbox.touch_feed(key, feed);
         }
+        if feed.wants_order() && feed.ordered.is_none() {
+            feed.recall_held(&mut self.memory);
+            feed.restart_order(self.now_ms, &mut self.memory);
+        }
+        if feed.ordered.is_some() {
+            self.defer_dispatch(key);
+        }
     }
 }

@@ -139,4 +139,6 @@ pub(crate) struct Memory {
     pub(crate) selectors: usize,
     /// Message groups whose consumers are remembered: not their bytes, but their number.
     pub(crate) groups: usize,
+    /// The number of messages whose positions the indexes of ordered queues have.
+    pub(crate) ordered: usize,
 }

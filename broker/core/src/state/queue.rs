@@ -7,6 +7,7 @@ pub(crate) mod groups;
 pub(crate) mod holes;
 mod idle;
 pub(crate) mod marks;
+pub(crate) mod ordered;
 pub(crate) mod redelivery;
 pub(crate) mod view;
 pub(crate) mod views;

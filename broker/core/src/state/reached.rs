@@ -32,6 +32,10 @@ pub(crate) const GROUP_BACKLOG: Description = (
     "the backlog of message groups with busy owners",
     "other consumers wait: find the slow owner with `replicamq queue show`",
 );
+pub(crate) const ORDERED_MESSAGES: Description = (
+    "the number of messages that wait in ordered groups",
+    "later messages wait too: find the blocked groups with `replicamq queue show`",
+);
 pub(crate) const REQUESTS: Description = (
     "the number of pending administrative requests",
     "send fewer requests at once",

@@ -78,6 +78,15 @@ impl SequenceSet {
         true
     }
 
+    pub(crate) fn remove_all(&mut self, other: &Self) {
+        self.words.retain(|start, bits| {
+            let (_, removed) = other.word(*start);
+            self.len -= (*bits & removed).count_ones() as usize;
+            *bits &= !removed;
+            *bits != 0
+        });
+    }
+
     pub(crate) fn first(&self) -> Option<u64> {
         let (start, bits) = self.words.first_key_value()?;
         in_word(*start, *bits).next()

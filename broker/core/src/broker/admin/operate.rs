@@ -265,7 +265,7 @@ impl Broker {
             ..Progress::default()
         };
         if let Some(key) = operating.feed.filter(|key| self.feeds.get(*key).is_some()) {
-            self.recall_held(key);
+            self.feeds[key].recall_held(&mut self.memory);
             let feed = &self.feeds[key];
             let loaded = read(feed, pairs, &self.outbox.encoder.bodies);
             let (page, end) = page(feed, &operating.operation, loaded, more);
@@ -334,7 +334,7 @@ impl Broker {
                 // Nobody sees what a prepared transaction has.
                 continue;
             }
-            let is_waiting = self.feeds[key].failed.is_waiting(entry.sequence);
+            let is_waiting = self.feeds[key].is_waiting(entry.sequence);
             if !stays && backlog.is_open(entry.sequence) && !is_waiting {
                 progress.in_flight += 1;
                 continue;
@@ -412,20 +412,14 @@ impl Broker {
             self.redeliveries
                 .waits
                 .remove(&(due_ms, key, entry.sequence));
-        } else if !parking::unpark(feed, entry.sequence, &mut self.outbox.encoder) {
+        } else if !parking::unpark(feed, entry.sequence, &mut self.outbox.encoder)
+            && !feed.take_passed_over(entry.sequence, &mut self.memory)
+        {
             feed.backlog.taken(entry.sequence, &mut self.memory);
             feed.views
                 .taken(entry.sequence, &entry.message, &mut self.memory);
         }
         self.consume(key, entry, removal);
-    }
-
-    /// What waits for the owners of its groups is with nobody, and in its place for a while.
-    pub(super) fn recall_held(&mut self, key: Key<Feed>) {
-        let feed = &mut self.feeds[key];
-        for (_, entry) in feed.groups.take_all(&mut self.memory) {
-            feed.give_back(entry, &mut self.memory);
-        }
     }
 
     /// What waits for its redelivery is with nobody either, and does not come back.
@@ -476,16 +470,18 @@ impl Broker {
             && !self.is_temporary(Target::Queue(key))
             && !operation.dry_run
             && !self.is_recorded(key, RemovalReason::Purged)
-            && feed.backlog.open().len() <= PURGE_OPEN_MAX
+            && feed.backlog.open().len() - feed.passed_over_count() <= PURGE_OPEN_MAX
     }
 
     /// Deletes all messages that nobody has, without a look at them.
     fn purge(&mut self, key: Key<Feed>) -> Progress {
         let feed = &mut self.feeds[key];
         let (before, first, next) = (feed.depth(), feed.backlog.lowest(feed.next), feed.next);
-        self.recall_held(key);
+        self.feeds[key].recall_held(&mut self.memory);
         self.end_all_waits(key);
         let feed = &mut self.feeds[key];
+        let passed_over = feed.recall_passed_over(&mut self.memory);
+        feed.backlog.settle_all(&passed_over);
         let open: Vec<u64> = feed.backlog.open().iter().collect();
         let mut from = first;
         for kept in open.iter().copied().chain([next]) {
@@ -511,6 +507,9 @@ impl Broker {
                 .clear_queue((key, feed.number, &mut queue.record), left);
         }
         self.outbox.touch_feed(key, feed);
+        if feed.ordered.is_some() {
+            feed.restart_order(self.now_ms, &mut self.memory);
+        }
         for sequence in failed {
             self.forget_failure(key, sequence);
         }

@@ -100,6 +100,7 @@ impl Broker {
         // What waits for them is in the queue again, and goes with it.
         self.end_forwarding(Target::Queue(key));
         self.dismiss_members(key);
+        self.feeds[key].recall_passed_over(&mut self.memory);
         self.keep_backlog(key, reason);
         let feed = &self.feeds[key];
         let (log, first) = (feed.log, feed.backlog.lowest(feed.next));

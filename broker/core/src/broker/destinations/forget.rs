@@ -156,6 +156,9 @@ impl Broker {
         self.end_forwarding(Target::Queue(key));
         self.dismiss_members(key);
         let feed = self.feeds.remove(key).expect("a named feed exists");
+        if let Some(ordered) = &feed.ordered {
+            ordered.drop_from(&mut self.memory);
+        }
         let Owner::Queue(owner) = feed.owner else {
             unreachable!("durable subscriptions have a map of their own")
         };

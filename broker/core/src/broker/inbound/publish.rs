@@ -186,6 +186,9 @@ impl Broker {
         let mut entry = Entry::new(sequence, message, encoded_bytes, Held::Stored);
         // An imported message may have been delivered at its source.
         (entry.deliveries, entry.failures) = feed.failed.counts(sequence);
+        if feed.ordered.is_some() {
+            feed.index_new(&entry, self.now_ms, &self.limits, &mut self.memory);
+        }
         if !feed.views.is_empty() && feed.views.offer(&entry, &self.limits, &mut self.memory) {
             feed.reached = sequence;
         }
@@ -220,6 +223,9 @@ impl Broker {
         let entry = Entry::new(sequence, Arc::new(message), encoded_bytes, Held::Volatile);
         self.memory.volatile += entry.bytes;
         feed.volatile_bytes += entry.bytes;
+        if feed.ordered.is_some() {
+            feed.index_new(&entry, self.now_ms, &self.limits, &mut self.memory);
+        }
         feed.views.put(&entry, &mut self.memory);
         feed.backlog.push_volatile(entry);
         if self.dispatcher.fresh.last() != Some(&key) {

@@ -379,9 +379,13 @@ impl Broker {
         match (acknowledged.source, acknowledged.disposition) {
             (Source::Feed(feed), Disposition::Accepted) => {
                 self.tell_message(Fate::Consumed, acknowledged.source, &entry.message);
-                self.feeds[feed].failed.awaits_acknowledgement = false;
-                self.feeds[feed].in_flight -= 1;
-                self.feeds[feed].dequeued += 1;
+                let source = &mut self.feeds[feed];
+                source.failed.awaits_acknowledgement = false;
+                source.in_flight -= 1;
+                source.dequeued += 1;
+                if source.ordered.is_some() {
+                    self.note_last_consumer(feed, &acknowledged);
+                }
                 self.traffic.dequeued += 1;
                 self.consume(feed, entry, removal)
             }
@@ -451,6 +455,10 @@ impl Broker {
         feed.last_removal_ms = self.now_ms;
         feed.backlog.settle(entry.sequence);
         feed.failed.forget_rejections(entry.sequence);
+        if feed.ordered.is_some() {
+            let finished = (entry.sequence, &*entry.message, entry.held);
+            feed.finish_in_order(finished, &mut self.outbox, &mut self.memory);
+        }
         if matches!(feed.owner, Owner::Durable(_)) {
             feed.pass_skipped(key, &self.topics);
             // Marks are for what is ahead of others.
@@ -542,7 +550,7 @@ impl Broker {
         }
         let owner = groups::group(&entry.message).and_then(|group| feed.groups.owner(group));
         let subscriptions = &self.clients.subscriptions;
-        let waiting = owner.filter(|owner| {
+        let waiting = owner.filter(|_| feed.ordered.is_none()).filter(|owner| {
             let owns = subscriptions.get(*owner);
             feed.groups.is_waiting(*owner) && owns.is_some_and(|owner| owner.wants(&entry.message))
         });

@@ -73,6 +73,9 @@ impl Broker {
     /// A consumer gave a delivery back on purpose. It comes again, unless it failed too often or
     /// never should.
     pub(in crate::broker) fn fail(&mut self, failed: Acknowledged) -> Safe {
+        if let Source::Feed(feed) = failed.source {
+            self.note_last_consumer(feed, &failed);
+        }
         let Acknowledged {
             source,
             subscription,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::dead_letter::Cause;
-use crate::api::effect::{Delivery, Effect, LoadRequest};
+use crate::api::effect::{Delivery, Effect};
 use crate::broker::commit::BATCH_BYTES_ENOUGH;
 use crate::broker::deferred::{Deferred, Task, TaskOwner};
 use crate::broker::outbound::gather::Gathering;
@@ -53,7 +53,11 @@ pub(in crate::broker) struct Dispatcher {
 impl Broker {
     /// Hands out what is ready, in order, to consumers in turn.
     pub(in crate::broker) fn dispatch(&mut self, key: Key<Feed>, effects: &mut Vec<Effect>) {
-        if self.feeds[key].consumers.is_empty() && self.bury_shared(key) {
+        let feed = &self.feeds[key];
+        if feed.ordered.is_some() {
+            return self.dispatch_ordered(key, effects);
+        }
+        if feed.consumers.is_empty() && self.bury_shared(key) {
             return;
         }
         self.dispatch_lanes(key, effects);
@@ -65,7 +69,7 @@ impl Broker {
         }
     }
 
-    fn dispatch_lanes(&mut self, key: Key<Feed>, effects: &mut Vec<Effect>) {
+    pub(super) fn dispatch_lanes(&mut self, key: Key<Feed>, effects: &mut Vec<Effect>) {
         if self.feeds[key].views.is_empty() {
             self.dispatch_lane(key, Lane::All, effects);
             return;
@@ -124,7 +128,7 @@ impl Broker {
         self.request_page(key, lane, effects);
     }
 
-    fn defer_dispatch(&mut self, key: Key<Feed>) {
+    pub(in crate::broker) fn defer_dispatch(&mut self, key: Key<Feed>) {
         (self.dispatcher.deferred).push_once(TaskOwner::Feed(key), Task::Dispatch(key));
     }
 
@@ -171,93 +175,29 @@ impl Broker {
         turn: Key<Subscription>,
         effects: &mut Vec<Effect>,
     ) -> bool {
-        let feed = &mut self.feeds[key];
-        let next = feed.ready(lane).expect("a message was ready");
+        let next = self.feeds[key].ready(lane).expect("a message was ready");
         if self.clients.withholds(key, next, turn) || self.clients.defers_suspect(key, next, turn) {
             return false;
         }
-        // Who alone gets messages gets all groups.
-        let group = groups::group(&next.message).filter(|_| feed.exclusive().is_none());
-        let owner = group.and_then(|group| feed.groups.owner(group));
-        // Its owner may have a selector.
-        let wants =
-            |owner: &Key<Subscription>| self.clients.subscriptions[*owner].wants(&next.message);
-        let is_unwanted = owner.is_some_and(|owner| !wants(&owner));
-        let owner = owner.filter(wants);
-        let mut to = owner.unwrap_or(turn);
-        let is_new_group = group.is_some() && owner.is_none() && !is_unwanted;
-        // What comes before it for its owner may be yet to be read.
-        let is_early = owner.is_some_and(|owner| {
-            let own = self.clients.subscriptions[owner].lane;
-            own != lane && !feed.has_passed(own, next)
-        });
-        let waits = owner.is_some_and(|owner| {
-            is_early
-                || feed.groups.has_before(owner, next)
-                || self.clients.room(owner, &self.limits, &self.memory) != Room::Free
-        });
-        if waits && !feed.groups.has_room(&self.limits) {
-            self.reached.note(reached::GROUP_BACKLOG, self.now_ms);
-            if let Lane::Selected(view) = lane {
-                feed.views.stir(view);
-            }
-            return false;
+        if let Some(group) = groups::group(&next.message) {
+            return self.hand_to_group((key, lane), (group, turn), effects);
         }
-        if is_new_group {
-            to = self.owner_for_new_group(key, lane, turn);
-        }
-        let feed = &mut self.feeds[key];
-        let entry = feed.take(lane, &mut self.memory);
-        let entry = entry.expect("a message was ready");
-        if let Some(group) = group.filter(|_| !is_unwanted) {
-            feed.groups
-                .assign((group, entry.sequence), to, &mut self.memory);
-            let is_unfinished = |it| feed.backlog.is_open(it) && !feed.failed.is_waiting(it);
-            if feed
-                .groups
-                .trim(is_unfinished, &self.limits, &mut self.memory)
-            {
-                self.reached.note(reached::GROUPS, self.now_ms);
-            }
-        }
-        if waits {
-            feed.groups.hold(to, entry, &mut self.memory);
-            if is_early {
-                feed.groups.note_early(to);
-            }
-            return true;
-        }
-        if to == turn
-            && let Some((consumer, standing)) = feed.ring(lane).turn()
-        {
-            self.clients.subscriptions[consumer].standing = Some(standing);
-        }
-        self.deliver(key, to, entry, effects);
+        self.hand_to_turn(key, lane, turn, effects);
         true
     }
 
-    /// The consumer with the fewest groups among those of the highest priority that have credit.
-    fn owner_for_new_group(
+    #[inline]
+    pub(super) fn hand_to_turn(
         &mut self,
         key: Key<Feed>,
         lane: Lane,
         turn: Key<Subscription>,
-    ) -> Key<Subscription> {
+        effects: &mut Vec<Effect>,
+    ) {
         let feed = &mut self.feeds[key];
-        let mut best = (feed.groups.owned_by(turn), turn);
-        if best.0 == 0 {
-            return turn;
-        }
-        let candidates: Vec<Key<Subscription>> = feed.ring(lane).first_level().collect();
-        for candidate in candidates {
-            let owned = feed.groups.owned_by(candidate);
-            if owned < best.0
-                && self.clients.room(candidate, &self.limits, &self.memory) == Room::Free
-            {
-                best = (owned, candidate);
-            }
-        }
-        best.1
+        let entry = feed.take(lane, &mut self.memory);
+        self.clients.end_turn(feed.ring(lane));
+        self.deliver(key, turn, entry.expect("a message was ready"), effects);
     }
 
     pub(in crate::broker) fn deliver(
@@ -273,7 +213,8 @@ impl Broker {
             .drain
             .note_delivery(&entry, &self.queues_by_name);
         let feed = &mut self.feeds[key];
-        let begins_group = feed.groups.begin(&entry.message, to);
+        let begins_group =
+            feed.groups.begin(&entry.message, to) || feed.moves_group(&entry.message, to);
         let (held, sequence) = (entry.held, entry.sequence);
         for entry in feed.groups.delivered(&entry.message, to, &mut self.memory) {
             feed.give_back(entry, &mut self.memory);
@@ -313,53 +254,6 @@ impl Broker {
         if held == Held::Stored {
             self.lift_watermark(key, sequence);
         }
-    }
-
-    /// What others met before the owners of its groups did may be for those now.
-    fn hand_out_early(&mut self, key: Key<Feed>, effects: &mut Vec<Effect>) -> bool {
-        let mut is_any = false;
-        let Some(groups) = self.feeds[key].groups.used() else {
-            return false;
-        };
-        for owner in groups.take_early() {
-            is_any |= self.hand_out_held(key, owner, effects);
-        }
-        is_any
-    }
-
-    /// Hands a consumer what waits for it as the owner of a group, up to what it has yet to be
-    /// offered itself. False if that is nothing.
-    fn hand_out_held(
-        &mut self,
-        key: Key<Feed>,
-        owner: Key<Subscription>,
-        effects: &mut Vec<Effect>,
-    ) -> bool {
-        let lane = self.clients.subscriptions[owner].lane;
-        let mut is_any = false;
-        while !self.feeds[key].is_held_back()
-            && let Some(next) = self.feeds[key].groups.first(owner)
-        {
-            if !self.feeds[key].has_passed(lane, next) {
-                self.feeds[key].groups.note_early(owner);
-                break;
-            }
-            if self.clients.withholds(key, next, owner)
-                || self.clients.room(owner, &self.limits, &self.memory) != Room::Free
-            {
-                break;
-            }
-            let groups = &mut self.feeds[key].groups;
-            let entry = groups.take(owner, &mut self.memory);
-            let entry = entry.expect("it was just seen");
-            if entry.is_expired(self.now_ms) {
-                self.expire(key, &entry);
-            } else {
-                self.deliver(key, owner, entry, effects);
-            }
-            is_any = true;
-        }
-        is_any
     }
 
     /// The consumer whose turn it is. Those who cannot take more leave the ring.
@@ -477,20 +371,12 @@ impl Broker {
             feed.views.wait_for_commit(key);
             return;
         }
-        let token = self.loads.last_token + 1;
+        let token = self.loads.next_token();
         let Some(page) = feed.page(lane, token, &self.limits, &mut self.memory) else {
             return;
         };
-        self.loads.last_token = token;
         feed.gone.read_begins(token, self.outbox.committed());
-        self.loads.pending.insert(token, LoadFor::Feed(key, lane));
-        effects.push(Effect::Load(LoadRequest {
-            token,
-            from: feed.log.key_bytes(page.from),
-            to: feed.log.key_bytes(page.to),
-            pairs_max: page.messages_max,
-            bytes_max: page.bytes_max,
-        }));
+        effects.push(self.loads.begin(LoadFor::Feed(key, lane), feed.log, &page));
     }
 
     /// Hands out the copies that wait for one subscription.

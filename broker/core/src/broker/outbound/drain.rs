@@ -136,10 +136,19 @@ impl Broker {
         let is_barred = feed.is_paused()
             || feed.exclusive().is_some_and(|only| only != consumer)
             || feed.waits_for_marks(self.limits.durable_marks_max);
-        let lane = self.clients.subscriptions[consumer].lane;
+        let Subscription {
+            lane, connection, ..
+        } = self.clients.subscriptions[consumer];
+        // The consumer's own acknowledgement may be about to release the next message of a group.
+        let own_batch = self.clients.connections[connection].last_batch;
+        let is_released = feed
+            .ordered
+            .as_ref()
+            .is_some_and(|it| it.releases_by(own_batch));
         let is_deferred = self.dispatcher.deferred.has(TaskOwner::Feed(key));
         !is_barred
             && (is_deferred
+                || is_released
                 || feed.gathers_until_ms.is_some()
                 || feed.is_awaited(lane, self.now_ms))
     }

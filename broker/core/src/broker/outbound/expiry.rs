@@ -70,7 +70,8 @@ impl Broker {
         let some = self.feeds.look_on(&mut self.expiry.next_feed, LOOKS_MAX);
         let (mut feeds, mut unread) = (Vec::new(), Vec::new());
         for (key, feed) in some {
-            feeds.extend(feed.may_expire(now_ms).then_some(key));
+            // Other queues may have freed positions for an ordered one, and the scan ends with a dispatch.
+            feeds.extend((feed.may_expire(now_ms) || feed.is_at_order_limit()).then_some(key));
             unread.extend(feed.consumers.is_empty().then_some(key));
         }
         // Not when the last consumer leaves: a client that opens one for each message would wait for a commit each time.

@@ -315,6 +315,8 @@ impl Broker {
                     self.outbox.encoder.delete(&feed.failures().key(sequence));
                 }
                 feed.views.taken(sequence, &message, &mut self.memory);
+                let finished = (sequence, &message, Held::Stored);
+                feed.finish_in_order(finished, &mut self.outbox, &mut self.memory);
                 self.outbox.touch_feed(sweep.feed, feed);
                 expired.push((sequence, message));
             }

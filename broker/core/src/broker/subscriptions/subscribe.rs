@@ -410,6 +410,7 @@ impl Broker {
         for entry in feed.groups.forget(consumer, &mut self.memory) {
             feed.give_back(entry, &mut self.memory);
         }
+        feed.leave_order(consumer, &mut self.memory);
         if let Some(standing) = left.exclusive_standing {
             let had_all = feed.exclusive() == Some(consumer);
             feed.exclusives.remove(standing);

@@ -4,6 +4,7 @@ use super::{Clients, Connection, Share, Standstill, Subscription};
 use crate::api::command::{AcknowledgeMode, Credit};
 use crate::limits::Limits;
 use crate::state::entry::Memory;
+use crate::util::ring::Ring;
 use crate::util::slab::Key;
 
 /// Programs that acknowledge many messages at once do so more often than this, if they get them.
@@ -149,6 +150,14 @@ impl Clients {
         self.block(key, need);
         self.starve(of, limits);
         Room::Blocked
+    }
+
+    /// Moves the first consumer of a ring to its end.
+    #[inline]
+    pub(crate) fn end_turn(&mut self, ring: &mut Ring<Subscription>) {
+        if let Some((consumer, standing)) = ring.turn() {
+            self.subscriptions[consumer].standing = Some(standing);
+        }
     }
 
     /// Whether a connection that needs this need not wait.

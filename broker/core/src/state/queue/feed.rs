@@ -17,6 +17,7 @@ use crate::state::queue::backlog::{Backlog, Loaded, Page};
 use crate::state::queue::gone::Gone;
 use crate::state::queue::groups::Groups;
 use crate::state::queue::holes::Holes;
+use crate::state::queue::ordered::OrderedGroups;
 use crate::state::queue::redelivery::Failed;
 use crate::state::queue::view::View;
 use crate::state::queue::views::Views;
@@ -35,6 +36,9 @@ pub(crate) use owner::{Durable, Owner, Queue, Shared, SharedName};
 
 /// With priorities, every run of urgent messages in a backlog leaves a mark, although the subscriber is healthy.
 const PRIORITIZED_MARKS_FACTOR: usize = 100;
+
+/// So many returning messages of a feed are read even if memory is short.
+const RETURNED_MIN: usize = 16;
 
 /// See the head of this file.
 #[derive(Debug)]
@@ -65,6 +69,8 @@ pub(crate) struct Feed {
     /// The lane that had the last message, and how many it has had in its turn.
     streak: (Lane, usize),
     pub(crate) groups: Rare<Groups>,
+    /// Set while its groups are ordered.
+    pub(crate) ordered: Option<Box<OrderedGroups>>,
     /// What those with a selector see.
     pub(crate) views: Rare<Views>,
     /// Deleted, and perhaps still read.
@@ -132,7 +138,7 @@ impl Feed {
         if let Owner::Queue(queue) = &mut owner {
             queue.record.prioritize(is_prioritized);
         }
-        Self {
+        let mut feed = Self {
             number,
             log,
             owner,
@@ -148,6 +154,7 @@ impl Feed {
             served: 0,
             streak: (Lane::All, 0),
             groups: is_prioritized.then(|| Groups::new(true)).into(),
+            ordered: None,
             views: Rare::default(),
             gone: Rare::default(),
             holes: Holes::default(),
@@ -170,7 +177,9 @@ impl Feed {
             usage: Usage::default(),
             oldest: None,
             was_resumed: false,
-        }
+        };
+        feed.ordered = (feed.wants_order()).then(|| Box::new(OrderedGroups::new(from..next)));
+        feed
     }
 
     /// Whether it has its share of memory for so many bytes of non-persistent
@@ -287,8 +296,9 @@ impl Feed {
     /// The next message of a lane, if it is in memory and committed.
     pub(crate) fn ready(&self, lane: Lane) -> Option<&Entry> {
         match lane {
-            Lane::All => self.backlog.ready(),
-            Lane::Selected(view) => self.views.get(view)?.next(self.backlog.visible),
+            Lane::All if self.ordered.is_none() => self.backlog.ready(),
+            Lane::All => (self.backlog.ready()).filter(|it| it.sequence < self.deliverable_below()),
+            Lane::Selected(view) => self.views.get(view)?.next(self.deliverable_below()),
         }
     }
 
@@ -303,10 +313,10 @@ impl Feed {
             (None, Lane::All) => self.backlog.loading().is_some(),
             (None, Lane::Selected(view)) => {
                 let view = self.views.get(view);
-                view.is_some_and(|view| view.is_behind(self.backlog.visible))
+                view.is_some_and(|view| view.is_behind(self.deliverable_below()))
             }
         };
-        is_read || self.failed.is_read()
+        is_read || self.failed.is_read() || self.ordered.as_ref().is_some_and(|it| it.is_reading())
     }
 
     /// Whether the consumers of a lane were offered all that comes before this message.
@@ -353,8 +363,8 @@ impl Feed {
                 Some(page)
             }
             Lane::Selected(view) => {
-                self.views
-                    .page((view, token), self.backlog.visible, limits, memory)
+                let visible = self.deliverable_below();
+                self.views.page((view, token), visible, limits, memory)
             }
         }
     }
@@ -365,10 +375,28 @@ impl Feed {
         self.backlog.give_back(entry, memory);
     }
 
+    /// Whether reading further messages that have to return would only fill memory.
+    pub(crate) fn has_enough_returned(&self, limits: &Limits, memory: &Memory) -> bool {
+        memory.windows >= limits.windows_bytes_max
+            && self.views.is_empty()
+            && self.backlog.returned_count() >= RETURNED_MIN
+    }
+
+    /// What waits for the owners of its groups is with nobody, and in its place for a while.
+    pub(crate) fn recall_held(&mut self, memory: &mut Memory) {
+        for (_, entry) in self.groups.take_all(memory) {
+            self.give_back(entry, memory);
+        }
+    }
+
     pub(crate) fn may_expire(&self, now_ms: u64) -> bool {
         self.backlog.may_expire(now_ms)
             || self.views.may_expire(now_ms)
             || self.groups.may_expire(now_ms)
+            || self
+                .ordered
+                .as_ref()
+                .is_some_and(|it| it.may_expire(now_ms))
     }
 
     /// Takes out about `room` bytes that have expired in memory, as [`take`](Self::take) does.
@@ -388,12 +416,16 @@ impl Feed {
             expired.push(entry);
         }
         expired.extend(self.groups.expire(now_ms, &mut room, memory));
+        if let Some(ordered) = &mut self.ordered {
+            expired.extend(ordered.expire(now_ms, &mut room, memory));
+        }
         expired
     }
 
     /// A message of the store is done with, by this batch.
     pub(crate) fn delete(&mut self, sequence: u64, batch: u64) {
-        if !self.views.is_empty() || self.backlog.has_gap() || self.gone.is_read() {
+        let is_unindexed = self.ordered.as_ref().is_some_and(|it| it.is_behind());
+        if !self.views.is_empty() || self.backlog.has_gap() || self.gone.is_read() || is_unindexed {
             self.gone.insert(sequence, batch);
         }
     }
@@ -415,6 +447,9 @@ impl Feed {
         loaded.retain(|(sequence, ..)| !gone.contains(*sequence));
         let view = match lane {
             Lane::All => {
+                if let Some(range) = self.backlog.gap_read(more_from) {
+                    self.index_page((range, &loaded), limits, memory);
+                }
                 let failed = &self.failed;
                 return self.backlog.page_in(loaded, more_from, failed, memory);
             }

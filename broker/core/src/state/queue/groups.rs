@@ -273,8 +273,8 @@ impl Groups {
 
     /// A taken message waits for its owner.
     pub(crate) fn hold(&mut self, owner: Key<Subscription>, entry: Entry, memory: &mut Memory) {
-        self.assigned
-            .extend(group(&entry.message).map(|it| (it, entry.sequence)));
+        let owned = group(&entry.message).filter(|it| self.owners.contains_key(it));
+        self.assigned.extend(owned.map(|it| (it, entry.sequence)));
         self.held_messages += 1;
         self.held_bytes += entry.bytes;
         if entry.held == Held::Stored {

@@ -230,7 +230,7 @@ fn pending_entry(feed: &Feed, sequence: u64, message: Message) -> Option<Exporte
         }),
         Owner::Queue(_) | Owner::Shared(_) => !feed.gone.contains(sequence),
     };
-    let is_open = feed.backlog.is_open(sequence);
+    let is_open = feed.backlog.is_open(sequence) && !feed.is_passed_over(sequence);
     if !is_pending || !is_open && feed.is_lost(sequence, &message) {
         return None;
     }

@@ -134,7 +134,7 @@ impl Broker {
         if page.entries.is_empty() {
             return Response::Count(0);
         }
-        self.recall_held(key);
+        self.feeds[key].recall_held(&mut self.memory);
         let feed = &mut self.feeds[key];
         if let Owner::Durable(durable) = &feed.owner {
             let topic = &self.topics[durable.topic];
@@ -162,5 +162,5 @@ impl Broker {
 }
 
 fn is_in_flight(feed: &Feed, sequence: u64) -> bool {
-    feed.backlog.is_open(sequence) && !feed.failed.is_waiting(sequence)
+    feed.backlog.is_open(sequence) && !feed.is_waiting(sequence)
 }

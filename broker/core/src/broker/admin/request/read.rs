@@ -231,7 +231,7 @@ impl Broker {
         let messages = entries.into_iter().filter_map(|entry| {
             let position = entry.sequence;
             let is_in_flight = backlog.is_open(position)
-                && !feed.failed.is_waiting(position)
+                && !feed.is_waiting(position)
                 && !feed.groups.holds(&entry);
             let is_over = entry.is_expired(self.now_ms) || feed.is_lost(position, &entry.message);
             let (deliveries, _) = backlog.counts(position, &feed.failed);

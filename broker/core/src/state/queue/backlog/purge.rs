@@ -17,6 +17,11 @@ impl Backlog {
         &self.open
     }
 
+    /// These open messages are stored, with no consumer, and about to be deleted.
+    pub(crate) fn settle_all(&mut self, sequences: &SequenceSet) {
+        self.open.remove_all(sequences);
+    }
+
     /// Nothing but what is open is alive any more, in the store neither.
     pub(crate) fn purge(&mut self, memory: &mut Memory) -> Purged {
         let mut purged = Purged::default();

@@ -94,6 +94,12 @@ impl Backlog {
         self.loading.map(|loading| loading.token)
     }
 
+    /// The range that the read under way has covered, if it is a read of the gap.
+    pub(crate) fn gap_read(&self, more_from: Option<u64>) -> Option<Range<u64>> {
+        let loading = self.loading.filter(|it| it.part == Part::Gap)?;
+        Some(loading.from..more_from.unwrap_or(loading.to))
+    }
+
     /// Takes the answer to the read under way. `more_from`: where to read on,
     /// if the range was not read to its end.
     pub(crate) fn page_in(
