@@ -45,6 +45,7 @@ mod model;
 mod mqtt;
 mod network;
 mod operate;
+mod ordered_limits;
 mod outstanding;
 mod overdraft;
 mod paging;

@@ -175,6 +175,9 @@ impl Stage {
                 "consumers_before_dispatch" => {
                     known.consumers_before_dispatch = value.parse().ok();
                 }
+                "group_dispatch" if value == "ordered" => {
+                    known.group_dispatch = Some(crate::GroupDispatch::Ordered);
+                }
                 "prefetch" => known.prefetch = value.parse().ok(),
                 "mirrored" => known.mirrored = value.parse().ok(),
                 "prioritized" => known.prioritized = value.parse().ok(),
