@@ -3,9 +3,9 @@
 # Every target of this file that compiles the workspace is listed here, or depends on one that does.
 bench-core bench-codec bench-embedded: claim-build-directory
 
-bench instructions figures-failover figures-history figures-mass-events figures-neighbours: BIN = $(RELEASE_BIN)
+bench instructions figures-failover figures-history figures-mass-events figures-neighbours figures-ordered-groups: BIN = $(RELEASE_BIN)
 bench: DEPS = $(or $(filter shared postgres mariadb,$(patsubst journal,postgres,$(LOCAL_STORE))),demo)
-figures-stores figures-kubernetes figures-failover figures-history figures-mass-events figures-neighbours figures-budget: DEPS = tests
+figures-stores figures-kubernetes figures-failover figures-history figures-mass-events figures-neighbours figures-ordered-groups figures-budget: DEPS = tests
 benchmarks figures-protocols: DEPS = figures
 instructions: DEPS = instructions
 
@@ -66,6 +66,10 @@ figures-mass-events: deps build ## the cost of up to a million redeliveries, due
 figures-neighbours: deps build ## a quiet application's latency beside bad neighbours, also on ActiveMQ 6 and RabbitMQ (BENCH="--brokers replicamq")
 	@deploy/deps figures
 	$(PYTHON) tests/benchmarks/neighbours/run $(BENCH)
+
+.PHONY: figures-ordered-groups
+figures-ordered-groups: deps build ## the rate of ordered groups, and the delay behind a blocked group (BENCH="--rounds 1")
+	@$(PYTHON) tests/benchmarks/ordered_groups $(BENCH)
 
 .PHONY: figures-history
 figures-history: deps build ## the cost of history and tracing, and the time of a look-up (BENCH="--entries 100000")

@@ -141,7 +141,7 @@ def test_no_read_only_request_doubles_the_memory(tmp_path, create):
         ("Temporary destination", temporaries, 50_000),
         ("Queue that a wildcard", wildcard_queues, 200_000),
         ("Topic that a wildcard", wildcard_topics, 500_000),
-        ("Message group", groups, 60_000),
+        ("Sticky message group", groups, 60_000),
     ],
 )
 def test_the_plan_pays_for_each_term(tmp_path, term, create, count):
@@ -153,3 +153,17 @@ def test_the_plan_pays_for_each_term(tmp_path, term, create, count):
         growth = memory(broker, "RssAnon") - before
         [kib] = re.findall(rf"(?m)^\| {term}[^|]* \| ([\d.]+) KiB", (ROOT / "docs/limits.md").read_text())
         assert growth <= STORE_BUFFER_BYTES + count * float(kib) * 1024
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("group_size", [1, 2, 1_000_000])
+def test_a_million_messages_in_ordered_groups_fit_the_base_memory(tmp_path, group_size):
+    """The consumer selects only the last message, so the queue has to look at all the others."""
+    queue = "/queue/ordered"
+    with Broker(tmp_path, '[[policy]]\nqueue = ">"\ngroup_dispatch = "ordered"') as broker, ExitStack() as stack:
+        client = connect(broker, stack)
+        client.subscribe(f"{queue}\nselector:JMSXGroupID = 'last'")
+        client.send(f"{queue}\nJMSXGroupID:order-{number // group_size}" for number in range(1_000_000))
+        client.send([f"{queue}\nJMSXGroupID:last"])
+        client.settle(1)
+        assert memory(broker, "VmHWM") < 512 << 20
