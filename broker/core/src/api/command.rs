@@ -438,6 +438,8 @@ pub struct Subscribe {
     /// What it acknowledged in a transaction that is rolled back stays with it, and is acknowledged
     /// again: clients of JMS deliver it again by themselves.
     pub keeps_aborted: bool,
+    /// The client uses `optimizeAcknowledge`, which a queue with ordered groups refuses.
+    pub is_optimized: bool,
     /// Owed once deliveries may begin (and, for a new durable subscription, it is committed).
     pub receipt: Option<Receipt>,
 }
@@ -475,6 +477,7 @@ impl Subscribe {
             priority: 0,
             exclusive: false,
             keeps_aborted: false,
+            is_optimized: false,
             receipt: None,
         }
     }

@@ -156,7 +156,7 @@ pub enum Note {
         /// The topic's address.
         destination: String,
     },
-    /// A consumer was cut off for being slow, and its connection goes on.
+    /// A consumer was closed by the policy of its destination, and its connection goes on.
     #[error("connection {}: {refusal}", connection.0)]
     CutOff {
         /// Whose subscription it was.

@@ -205,6 +205,16 @@ pub enum Refusal {
         /// What the policy allows.
         after_ms: u64,
     },
+    /// A consumer would stall ordered groups, because it does not acknowledge a message until more arrive.
+    #[error(
+        "a consumer of {destination} cannot use optimizeAcknowledge: with group_dispatch = \"ordered\", the next message of a group waits for the acknowledgement that this option holds back; set jms.optimizeAcknowledge=false"
+    )]
+    OptimizedAcknowledge {
+        /// The subscription that was refused or closed.
+        subscription: SubscriptionId,
+        /// The destination as the consumer wrote it.
+        destination: String,
+    },
     /// The permission rules forbid it.
     #[error("{0}")]
     Denied(Box<Denial>),

@@ -38,7 +38,11 @@ impl Broker {
         self.apply_budgets();
         self.reindex_consumer_queues();
         let connections: Vec<_> = self.clients.by_id.values().copied().collect();
+        let vacated = self.close_optimized(effects);
         self.recheck(&connections, effects);
+        for feed in vacated {
+            self.dispatch(feed, effects);
+        }
         self.recheck_offline_sessions();
         self.create_startup_destinations();
         // A limit may have been raised.

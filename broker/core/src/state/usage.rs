@@ -77,6 +77,8 @@ pub(crate) struct ConsumerUsage {
     pub(crate) dispatched_before: u64,
     pub(crate) requested_pending_max: u32,
     pub(crate) is_retroactive: bool,
+    /// The destination as written, if the consumer uses `optimizeAcknowledge`. New policies are checked against it.
+    pub(crate) optimized_destination: Option<Box<str>>,
     /// An advisory has reported its full prefetch, and it has not caught up since.
     pub(crate) is_reported_slow: bool,
     /// While it holds messages: how many it had settled at the last sample, and since when.
@@ -101,6 +103,8 @@ impl ConsumerUsage {
         Self {
             requested_pending_max: subscribe.pending_max.unwrap_or(0),
             is_retroactive: subscribe.retroactive,
+            optimized_destination: (subscribe.is_optimized)
+                .then(|| subscribe.destination.as_str().into()),
             ..Self::default()
         }
     }

@@ -1,10 +1,18 @@
-//! Applies a destination's policy to a new consumer: its prefetch and its position in the dispatch order.
+//! Applies a destination's policy to a new consumer: its prefetch, its position in the dispatch order, and whether
+//! it may use `optimizeAcknowledge`.
+
+use std::collections::BTreeSet;
 
 use crate::api::address::{Address, DestinationKind};
 use crate::api::command::{Credit, Subscribe};
+use crate::api::effect::{Effect, Note};
+use crate::api::ids::SubscriptionId;
+use crate::api::refusal::Refusal;
 use crate::broker::Broker;
+use crate::broker::destinations::temporary::Written;
 use crate::compatibility::Difference;
 use crate::policy::Policy;
+use crate::policy::group_dispatch::GroupDispatch;
 use crate::state::connection::Subscription;
 use crate::state::connection::prefetch::PrefetchPolicy;
 use crate::state::queue::feed::{Feed, Owner};
@@ -50,6 +58,53 @@ impl Broker {
         self.clients.subscriptions[key].prefetch_policy = prefetch;
         let credit = Credit::Outstanding(size.unwrap_or(subscribe.credit));
         self.clients.set_credit(key, credit);
+    }
+
+    /// Refuses `optimizeAcknowledge` where it could stall ordered groups. A wildcard is checked against the policies,
+    /// so that a queue that is created later cannot end a running consumer.
+    pub(super) fn check_optimized(
+        &self,
+        subscription: SubscriptionId,
+        destination: &str,
+    ) -> Result<(), Refusal> {
+        let policies = &self.limits.policies;
+        let is_ordered = if let Some(name) = Written::parse(destination) {
+            policies.of_temporary(name.address().kind).group_dispatch == GroupDispatch::Ordered
+        } else {
+            let addresses = Address::parse_all(destination, self.name_limit(destination))?;
+            addresses.iter().any(|it| policies.may_order_groups(*it))
+        };
+        if is_ordered {
+            return Err(Refusal::OptimizedAcknowledge {
+                subscription,
+                destination: destination.to_owned(),
+            });
+        }
+        Ok(())
+    }
+
+    /// Closes the consumers with `optimizeAcknowledge` that new policies would refuse. Returns their feeds, which the
+    /// caller must dispatch.
+    pub(in crate::broker) fn close_optimized(
+        &mut self,
+        effects: &mut Vec<Effect>,
+    ) -> BTreeSet<Key<Feed>> {
+        let refused = self.clients.subscriptions.iter().filter_map(|(key, it)| {
+            let destination = it.usage.optimized_destination.as_deref()?;
+            let refusal = self.check_optimized(it.id, destination).err()?;
+            Some((key, it.connection_id, refusal))
+        });
+        let mut feeds = BTreeSet::new();
+        for (key, connection, refusal) in refused.collect::<Vec<_>>() {
+            self.end_drain(key, effects);
+            effects.push(Effect::Note(Note::CutOff {
+                connection,
+                refusal: refusal.clone(),
+            }));
+            self.refuse(connection, (None, refusal), effects);
+            feeds.append(&mut self.end_subscription(key));
+        }
+        feeds
     }
 
     /// Sets the rank and exclusivity of a consumer that joins a queue.

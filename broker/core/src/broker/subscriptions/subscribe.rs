@@ -50,6 +50,9 @@ impl Broker {
         if subscribe.durable.is_some() {
             self.check_durables_allowed(&subscribe.destination)?;
         }
+        if subscribe.is_optimized {
+            self.check_optimized(subscribe.subscription, &subscribe.destination)?;
+        }
         let selector = self.selector(subscribe)?;
         let selector = self.apply_no_local(connection, subscribe, selector);
         if let Some(addresses) = self.several(&subscribe.destination)? {

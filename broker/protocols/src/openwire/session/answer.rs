@@ -91,6 +91,15 @@ impl Session {
             // Programs that hear of an error may give up their whole connection.
             return self.cut_off(*subscription, write);
         }
+        if let Refusal::OptimizedAcknowledge { subscription, .. } = refusal {
+            if receipt.is_none() {
+                return self.cut_off(*subscription, write);
+            }
+            if self.redelivery.traits.has_reconnected {
+                // A client ignores the response to a consumer that it restores, and would wait for messages forever.
+                self.cut_off(*subscription, write);
+            }
+        }
         let exception = Exception::from(refusal);
         let command = match receipt.and_then(|receipt| self.owed.take(receipt)) {
             None if is_stale(refusal) => return,

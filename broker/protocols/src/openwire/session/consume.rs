@@ -256,6 +256,7 @@ fn subscribe(
         priority: info.priority,
         exclusive: info.exclusive,
         keeps_aborted: true,
+        is_optimized: kind(info, destination) == Kind::Optimized,
         receipt: Some(receipt),
         durable,
         ..Subscribe::plain(subscription, &destination.address())

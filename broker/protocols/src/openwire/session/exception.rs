@@ -160,6 +160,7 @@ fn class(refusal: &Refusal) -> Class {
         | Refusal::TransactionExists
         | Refusal::InvalidErrand { .. }
         | Refusal::Unfit { .. }
+        | Refusal::OptimizedAcknowledge { .. }
         | Refusal::TooSlow { .. }
         | Refusal::KeptTooLong { .. } => Class::Jms,
     }
