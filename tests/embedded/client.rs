@@ -100,6 +100,22 @@ async fn rejected_messages_are_redelivered_and_then_dead_lettered() {
 }
 
 #[tokio::test]
+async fn a_consumer_chooses_the_delay_of_a_retry() {
+    let policy = "[[policy]]\nqueue = 'jobs'\nredelivery_delay = '1h'";
+    let (_broker, connection) = start(memory().toml(policy)).await;
+    let mut jobs = connection.subscribe("jobs").await.unwrap();
+    for (text, delay) in [
+        ("later", Duration::MAX),
+        ("soon", Duration::from_millis(20)),
+    ] {
+        connection.send("jobs", text).await.unwrap();
+        next(&mut jobs).await.nack_after(delay).await.unwrap();
+    }
+    let again = next(&mut jobs).await;
+    assert_eq!((again.as_text(), again.redeliveries()), (Some("soon"), 1));
+}
+
+#[tokio::test]
 async fn only_messages_that_the_application_saw_count_as_redelivered() {
     let (broker, connection) = start(memory()).await;
     for text in ["seen", "prefetched"] {

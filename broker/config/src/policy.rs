@@ -80,7 +80,7 @@ settings! {
     redelivery_delay: Interval => redelivery_delay_ms, r#""0ms""#, "initialRedeliveryDelay";
     /// The factor by which the delay grows with each further redelivery
     redelivery_backoff: Factor => redelivery_backoff_percent, "1", "backOffMultiplier";
-    /// The upper limit of the growing delay
+    /// The upper limit of the growing delay, and of a delay that a consumer chooses
     redelivery_delay_max: Interval => redelivery_delay_max_ms, r#""1d""#, "maximumRedeliveryDelay";
     /// Random jitter on each delay, so that messages that failed together are not redelivered together
     redelivery_spread: Percent => redelivery_spread_percent, r#""0%""#, "useCollisionAvoidance collisionAvoidancePercent";

@@ -465,11 +465,14 @@ fn a_message_that_is_released_until_a_time_never_fails() {
             let delivery = only(&mut harness);
             let time = RetryTime::at(harness.now_ms + 1_000);
             harness.settle_delivery(&delivery, Disposition::ReleasedUntil(time), None);
-            if round % 2 == 0 {
+            // A new master marks whatever its predecessor may have delivered.
+            let fails_over = round >= 3;
+            if fails_over {
                 take_over(&mut harness, place);
             }
             assert_eq!(after(&mut harness, 999), []);
-            assert_eq!(after(&mut harness, 1), [("0".to_owned(), 0)]);
+            let expected = ("0".to_owned(), fails_over.into());
+            assert_eq!(after(&mut harness, 1), [expected]);
         }
         let delivery = only(&mut harness);
         let past = RetryTime::at(harness.now_ms - 1);

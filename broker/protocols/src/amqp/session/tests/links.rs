@@ -207,6 +207,22 @@ fn the_default_outcome_applies_to_a_bare_settlement_and_at_detach() {
 }
 
 #[test]
+fn an_invalid_retry_time_ends_the_connection_without_the_default_outcome() {
+    let receiver = r#"attach["l" 2 true _ _ source["q" _ _ _ _ _ _ _ accepted[]] target[]]"#;
+    let mut rig = rig().begun(&[SENDER, receiver]);
+    rig.fill(&["a"]);
+    rig.say("flow[0 99 0 9 2 0 1]");
+    rig.expect(
+        r#"disposition[true 0 _ true modified[true false {:x-opt-delivery-time "soon"}]]"#,
+        &["close[error[:amqp:decode-error *milliseconds since 1970 in x-opt-delivery-time*"],
+    );
+    rig.reconnect();
+    rig.payloads.clear();
+    let mut rig = rig.begun(&[RECEIVER, "flow[0 99 0 9 1 0 9]"]);
+    assert_eq!(rig.bodies(), ["a1"]);
+}
+
+#[test]
 fn an_orderly_close_of_qpid_jms_counts_only_what_its_application_saw() {
     let receiver = r#"attach["l" 3 true _ _ source["q" _ _ _ _ _ _ _ modified[true]] target[]]"#;
     let failed = "disposition[true 0 _ true modified[true]]";
