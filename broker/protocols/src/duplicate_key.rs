@@ -3,8 +3,7 @@
 //! A worker that sends a received message on copies the key with the other properties. So a delivery repeats
 //! its key in a second property, and a send in which the two are equal has no key.
 
-/// Artemis's name for the key.
-pub(crate) const DUPLICATE_KEY: &str = "_AMQ_DUPL_ID";
+pub(crate) use replicamq_core::header::DUPLICATE_KEY;
 
 /// The key with which a message was delivered.
 pub(crate) const RECEIVED_KEY: &str = "receivedDuplicateId";

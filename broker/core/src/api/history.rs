@@ -1,12 +1,15 @@
 //! Requests about the history of finished messages.
 
+use std::borrow::Cow;
+use std::fmt::Write as _;
 use std::ops::Range;
 
 use replicamq_proto::store::v1::Message;
 
 pub use crate::keyspace::history::{ENTRY_KIND, Ending, Entry, Replayed, Segment, Share};
-use crate::message::header::ORIGINAL_ID;
-use crate::message::view::MessageView;
+use crate::message::header::{DUPLICATE_KEY, ORIGINAL_ID};
+use crate::message::primitive::Primitive;
+use crate::message::view::{MessageView, Property};
 
 /// The header in which a replayed message names the original.
 pub const REPLAY_OF: &str = "replayOf";
@@ -139,15 +142,37 @@ pub struct Totals {
     pub shortfall: Option<String>,
 }
 
-/// The ids by which a search finds the message.
-pub fn ids(message: &Message) -> impl Iterator<Item = &str> {
+/// The ids and keys by which a search finds the message.
+pub fn ids(message: &Message) -> impl Iterator<Item = Cow<'_, str>> {
     let view = MessageView::new(message);
-    [
+    let texts = [
         Some(&*message.id),
         view.correlation_id(),
         view.header(REPLAY_OF),
         view.header(ORIGINAL_ID),
-    ]
-    .into_iter()
-    .flatten()
+        view.group_id().filter(|it| !it.is_empty()),
+    ];
+    let texts = texts.into_iter().flatten().map(Cow::Borrowed);
+    texts.chain(duplicate_key(message))
+}
+
+/// A binary key has the form that the AMQP JMS mapping gives a binary id.
+fn duplicate_key(message: &Message) -> Option<Cow<'_, str>> {
+    let hidden = message.origin.as_ref().map(|it| &*it.duplicate_key);
+    if let Some(key) = hidden.filter(|key| !key.is_empty()) {
+        return Some(key.into());
+    }
+    Some(match MessageView::new(message).property(DUPLICATE_KEY)? {
+        Property::Header(key) => key.into(),
+        Property::Typed(Primitive::Text(key)) => key.read(),
+        Property::Typed(Primitive::Long(key)) => key.to_string().into(),
+        Property::Typed(Primitive::Bytes(key)) => {
+            let mut text = "AMQP_BINARY:".to_owned();
+            for byte in key {
+                write!(text, "{byte:02X}").expect("a string grows");
+            }
+            text.into()
+        }
+        Property::Typed(_) => return None,
+    })
 }

@@ -23,6 +23,8 @@ pub const GROUP_SEQUENCE: &str = "JMSXGroupSeq";
 pub const ORIGINAL_DESTINATION: &str = "original-destination";
 /// The producer's id, on a message that got another one.
 pub const ORIGINAL_ID: &str = "original-message-id";
+/// Artemis's name for the duplicate key.
+pub const DUPLICATE_KEY: &str = "_AMQ_DUPL_ID";
 /// The media type of the body. JMS has no such field, so it is a property there.
 pub const CONTENT_TYPE: &str = "content-type";
 /// The location of a blob message's data.

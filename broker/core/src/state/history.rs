@@ -304,7 +304,7 @@ impl History {
         self.dirty.insert(number);
         encoder.delete(&wide_key(ENTRY_KIND, found.position));
         for id in ids(&found.entry.message) {
-            encoder.delete(&index_key(id, found.position));
+            encoder.delete(&index_key(&id, found.position));
         }
     }
 

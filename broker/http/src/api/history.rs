@@ -27,7 +27,7 @@ pub(super) fn routes() -> OpenApiRouter<App> {
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 struct Wanted {
-    /// A message id or a correlation id.
+    /// A message id, a correlation id, a message group or a duplicate key.
     id: String,
     /// `next` of the previous answer.
     #[serde(default)]

@@ -30,7 +30,7 @@ pub struct HistoryArgs {
 enum Command {
     /// Show each copy of a message: waiting, in flight, scheduled, dead-lettered or finished
     Find {
-        /// A message id or a correlation id
+        /// A message id, a correlation id, a message group or a duplicate key
         id: String,
         #[command(flatten)]
         common: Common,
@@ -144,16 +144,19 @@ pub async fn history(args: HistoryArgs) -> anyhow::Result<()> {
 
 async fn find(id: String, common: &Common) -> anyhow::Result<()> {
     let (access, mut all) = (common.node.access()?, wire::FindMessageResponse::default());
+    let mut has_found = false;
     loop {
         let request = wire::FindMessageRequest {
             id: id.clone(),
             from: all.next,
         };
         let step = call(&access, request, Client::find_message).await?;
-        if !common.json {
+        has_found |= !step.copies.is_empty();
+        if common.json {
+            all.copies.extend(step.copies);
+        } else {
             terminal::print(&step.copies.iter().flat_map(timeline).collect::<Vec<_>>())?;
         }
-        all.copies.extend(step.copies);
         (all.next, all.searched) = (step.next, step.searched);
         if all.next.is_empty() {
             break;
@@ -162,11 +165,7 @@ async fn find(id: String, common: &Common) -> anyhow::Result<()> {
             terminal::remark(&format!("So far: {}", all.searched));
         }
     }
-    let miss = if all.copies.is_empty() {
-        "Not found. "
-    } else {
-        ""
-    };
+    let miss = if has_found { "" } else { "Not found. " };
     common.print(&all, |all| vec![format!("{miss}{}", all.searched)])
 }
 

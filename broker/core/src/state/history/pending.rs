@@ -18,8 +18,8 @@ use crate::state::batch::BatchEncoder;
 
 /// The log accepts 64 MiB.
 const BATCH_BYTES_MAX: usize = 60 << 20;
-/// At least the keys and framing of an entry, four index records and a body reference.
-const FRAMING_BYTES: usize = 192;
+/// At least the keys and framing of an entry, six index records and a body reference.
+const FRAMING_BYTES: usize = 240;
 
 #[derive(Debug)]
 struct Item {
@@ -53,7 +53,7 @@ impl Item {
         encoder.put(&key, &value);
         encoder.refer(&key, &self.message);
         for id in ids(&self.message) {
-            encoder.put(&index_key(id, self.position), &[]);
+            encoder.put(&index_key(&id, self.position), &[]);
         }
         true
     }

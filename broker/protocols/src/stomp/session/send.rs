@@ -1,7 +1,7 @@
 //! SEND: a frame becomes a message.
 
 use replicamq_core::{Command, Compatibility, DEAD_LETTER_HEADERS, Difference, IdKind, Send};
-use replicamq_proto::store::v1::{BodyType, Format, Header, Message};
+use replicamq_proto::store::v1::{BodyType, Format, Header, Message, Origin};
 
 use super::destination::address;
 use super::{Fault, Session, boolean, invalid};
@@ -111,6 +111,13 @@ impl Session {
             external_body: marker(self.decoder.chunked_bytes()),
             ..Message::default()
         };
+        if let Some(key) = duplicate_key.filter(|key| *key != id) {
+            // Searches need the key. As a header, it would reach consumers.
+            message.origin = Some(Box::new(Origin {
+                duplicate_key: key.to_owned(),
+                ..Origin::default()
+            }));
+        }
         if !known.has_length {
             transform_sent(&mut message);
         }

@@ -4,7 +4,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use bytes::Bytes;
 use prost::Message as _;
-use replicamq_proto::store::v1::{Header, Party};
+use replicamq_proto::store::v1::{Header, Origin, Party};
 
 use super::Step;
 use super::read::{Pairs, Read};
@@ -260,7 +260,14 @@ impl Broker {
             }
             .into(),
         );
-        (message.destination, message.origin) = (queue.to_string(), None);
+        message.destination = queue.to_string();
+        let key = message.origin.take().map(|it| it.duplicate_key);
+        message.origin = key.filter(|it| !it.is_empty()).map(|duplicate_key| {
+            Box::new(Origin {
+                duplicate_key,
+                ..Origin::default()
+            })
+        });
         (message.expires_ms, message.was_delivered) = (0, false);
         // The mark survives a failover, so the message must too.
         message.persistent = true;

@@ -57,6 +57,8 @@ struct Search<'a> {
     began_ms: u64,
     examined: u64,
     copies: Vec<wire::MessageCopy>,
+    /// The size of `copies`.
+    bytes: usize,
 }
 
 pub(super) async fn step(
@@ -99,6 +101,7 @@ pub(super) async fn step(
             began_ms,
             examined,
             copies: Vec::new(),
+            bytes: 0,
         },
         clock::now() + time,
     );
@@ -178,11 +181,12 @@ fn unless_deleted<T>(result: Result<T, AdminError>) -> Result<Option<T>, AdminEr
 
 impl Search<'_> {
     fn is_full(&self) -> bool {
-        self.copies
-            .iter()
-            .map(wire::MessageCopy::encoded_len)
-            .sum::<usize>()
-            >= RESPONSE_BYTES
+        self.bytes >= RESPONSE_BYTES
+    }
+
+    fn add(&mut self, copy: wire::MessageCopy) {
+        self.bytes += copy.encoded_len();
+        self.copies.push(copy);
     }
 
     fn examine(&mut self, one: &QueuedMessage) -> bool {
@@ -191,8 +195,8 @@ impl Search<'_> {
     }
 
     fn first_form_in(&self, message: &Message) -> Option<usize> {
-        let form = |id| self.forms.iter().position(|it| it == id);
-        ids(message).filter_map(form).min()
+        let forms = ids(message).filter_map(|id| self.forms.iter().position(|it| *it == id));
+        forms.min()
     }
 
     /// False if the stage names a queue or subscription that the caller may not see.
@@ -270,7 +274,7 @@ impl Search<'_> {
                 && (found.entry.ending.time_ms >= self.began_ms) == is_recent
                 && self.first_form_in(&found.entry.message) == Some(self.form)
             {
-                self.copies.push(copy::finished(&found));
+                self.add(copy::finished(&found));
             }
         }
         self.form += usize::from(page.next.is_none());
@@ -280,6 +284,9 @@ impl Search<'_> {
     async fn schedule(&mut self, from: (u64, u64)) -> Result<Option<(u64, u64)>, AdminError> {
         let page = self.admin.jobs(from, STORED_PAGE_MAX).await?;
         for job in page.jobs {
+            if self.is_full() {
+                return Ok(Some((job.due_ms, job.number)));
+            }
             let one = scheduled::queued(&job);
             if self.admin.caller.sees_address(&job.destination) && self.examine(&one) {
                 let locator = locator(
@@ -287,7 +294,7 @@ impl Search<'_> {
                     &job.id,
                     scheduled::position((job.due_ms, job.number)),
                 );
-                self.copies.push(copy::scheduled(&one, locator, job.due_ms));
+                self.add(copy::scheduled(&one, locator, job.due_ms));
             }
         }
         Ok(page.next)
@@ -299,9 +306,12 @@ impl Search<'_> {
             return Ok(Stage::QueueAfter(name));
         };
         for one in page {
+            if self.is_full() {
+                return Ok(Stage::Queue(name, one.position));
+            }
             if self.examine(&one) {
                 let copy = copy::live(&one, locator("queue", &name, one.position.to_string()));
-                self.copies.push(wire::MessageCopy {
+                self.add(wire::MessageCopy {
                     destination: format!("/queue/{name}"),
                     ..copy
                 });
@@ -320,10 +330,13 @@ impl Search<'_> {
             return Ok(Stage::DurableAfter(name));
         };
         for one in page.messages {
+            if self.is_full() {
+                return Ok(Stage::Durable(name, backlog.position(one.position)));
+            }
             if self.examine(&one) {
                 let mut locator = locator("durable", &name.1, backlog.position(one.position));
                 locator.client_id.clone_from(&name.0);
-                self.copies.push(copy::live(&one, locator));
+                self.add(copy::live(&one, locator));
             }
         }
         Ok(if page.is_done {
