@@ -423,6 +423,9 @@ impl Broker {
                 Safe::Now
             }
             (source @ (Source::Feed(_) | Source::Topic(_)), Disposition::ReleasedUntil(time)) => {
+                if let Source::Feed(feed) = source {
+                    self.note_last_consumer(feed, &acknowledged);
+                }
                 let mut entry = acknowledged.entry;
                 entry.deliveries -= 1;
                 self.redeliver(source, acknowledged.subscription, entry, Wait::Chosen(time))
