@@ -7,6 +7,7 @@ mod flow;
 mod full_volume;
 mod interop;
 mod lifecycle;
+mod ordered;
 mod transactions;
 
 use std::time::Duration;
