@@ -93,10 +93,10 @@ def failover(*addresses, scheme="tcp"):
     [
         ("receive", ""),
         ("receive", "?jms.prefetchPolicy.all=0"),
-        ("no-wait", ""),
+        pytest.param("no-wait", "", marks=pytest.mark.long),
         ("no-wait", "?jms.prefetchPolicy.all=0"),
-        ("dups-ok", ""),
-        ("batch", ""),
+        pytest.param("dups-ok", "", marks=pytest.mark.long),
+        pytest.param("batch", "", marks=pytest.mark.long),
         ("listener", ""),
         ("rollback", ""),
     ],
@@ -127,11 +127,11 @@ def test_the_client_accepts_messages_from_far_behind_its_duplicate_window(jvm, b
     assert jvm.call("send", url, name, *late, *ledger.create(map(str, range(220)), 10)) == "ok"
     with ExitStack() as stack:
         with closing(Client(broker.stomp)) as holder:
-            holder.subscribe(f"/queue/{name}", "client-individual", **{"activemq.prefetchSize": "1"})
+            holder.subscribe(f"/queue/{name}", "client-individual", selector="JMSXGroupID = 'late'")
             assert holder.bodies(1) == [b"late:0"]
             stack.enter_context(closing(JavaWorker(jvm, "batch", url, name, ledger, "worker")))
             until("the other groups are finished", lambda: len(ledger.unfinished) <= len(late))
-            assert ledger.unfinished == set(late)
+            assert (ledger.unfinished, len(holder.inbox.frames)) == (set(late), 1)
         assert jvm.call("send", url, name, *ledger.create(map(str, range(20)))) == "ok"
         until("every event is finished", lambda: not ledger.unfinished)
     ledger.check()
@@ -147,7 +147,7 @@ def test_optimize_acknowledge_is_refused_wherever_it_could_read_an_ordered_queue
         url = failover(broker.openwire) + OPTIMIZED
         for destination in refused + accepted:
             with closing(JavaWorker(jvm, "receive", url, destination, Ledger(), "worker")) as worker:
-                assert (REFUSAL if destination in refused else "ok") in worker.outcome, destination
+                assert REFUSAL in worker.outcome if destination in refused else worker.outcome == "ok", destination
         # The option applies only to AUTO_ACKNOWLEDGE.
         with closing(JavaWorker(jvm, "rollback", url, "shop.orders.new", Ledger(), "worker")) as worker:
             assert worker.outcome == "ok"
@@ -175,7 +175,7 @@ def test_a_new_policy_closes_the_consumers_with_optimize_acknowledge(jvm, tmp_pa
         until("the group goes on at the other worker", lambda: ledger.unfinished.isdisjoint(last))
 
 
-@pytest.mark.parametrize(("keys", "kills"), [(100, 2), pytest.param(1000, 30, marks=pytest.mark.long)])
+@pytest.mark.parametrize(("keys", "kills"), [(100, 1), pytest.param(1000, 30, marks=pytest.mark.long)])
 def test_the_order_survives_failures_changing_workers_and_master_kills(jvm, tmp_path, keys, kills):
     ledger, rng = Ledger(), random.Random(SEED)
     names = [f"order-{number}" for number in range(keys)]

@@ -75,24 +75,33 @@ def test_a_restart_keeps_the_order(start_broker, name):
     retry_across(lambda: broker.stomp, name, lambda: (broker.kill(), broker.start()))
 
 
-def test_a_rest_client_that_stays_away_holds_no_group(broker, name):
-    send([broker.stomp], f"/queue/{name}", ["order:0", "order:1", "order:2"])
+def test_a_rest_client_that_stays_away_holds_its_group_only_by_a_failed_message(start_broker, name):
+    broker = start_broker('[[policy]]\nqueue = ">"\ngroup_dispatch = "ordered"\nredelivery_delay = "1h"')
+    send([broker.stomp], f"/queue/{name}", [f"order:{number}" for number in range(4)])
     path = f"/api/message/{name}?type=queue"
-    held = broker.get(f"{path}&clientId=away&ack=client")
-    assert held.text == "order:0"
+
+    def answer(action):
+        response = broker.get(f"{path}&clientId=away&ack=client")
+        assert broker.request("POST", f"/api/message?action={action}&ackId={response.headers['ack-id']}").status == 200
+        return response.text
+
+    assert answer("ack") == "order:0"
+    assert broker.get(path).text == "order:1"
+    assert answer("nack") == "order:2"
+    send([broker.stomp], f"/queue/{name}", ["other:0"])
+    assert broker.get(path).text == "other:0"
     assert broker.get(f"{path}&readTimeout=0").status == 204
-    assert broker.request("POST", f"/api/message?action=ack&ackId={held.headers['ack-id']}").status == 200
-    assert [broker.get(f"{path}&clientId={client}").text for client in ("one", "two")] == ["order:1", "order:2"]
 
 
 def test_a_consumer_without_credit_holds_only_its_last_group_until_it_leaves(broker, name):
-    send([broker.stomp], f"/queue/{name}", ["last:0", "last:1", "other:0"])
+    send([broker.stomp], f"/queue/{name}", ["earlier:0", "earlier:1", "last:0", "last:1"])
     with closing(Client(broker.stomp)) as other:
         with Amqp(broker.amqp_url) as idle:
-            idle.receiver(name).take()[0].settle()
-            idle.sync()
+            for job in idle.receiver(name).take(2):
+                job.settle()
+                idle.sync()
             other.subscribe(f"/queue/{name}", "client-individual")
-            assert other.bodies(1) == [b"other:0"]
+            assert other.bodies(1) == [b"earlier:1"]
         assert other.bodies(1) == [b"last:1"]
 
 

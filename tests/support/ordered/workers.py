@@ -86,12 +86,10 @@ def consume_amqp(url: str, queue: str, worker: ThreadWorker) -> None:
 
 
 def consume_rest(node: Node, queue: str, worker: ThreadWorker) -> None:
-    """Repeats failed work itself, and acknowledges afterwards."""
     response = node.get(f"/api/message/{queue}?type=queue&ack=client&readTimeout={int(POLL_SECONDS * 1000)}")
     if response.status == 200:
-        while not worker.process(response.text):
-            pass
-        node.request("POST", f"/api/message?action=ack&ackId={response.headers['ack-id']}")
+        action = "ack" if worker.process(response.text) else "nack"
+        node.request("POST", f"/api/message?action={action}&ackId={response.headers['ack-id']}")
 
 
 def send(addresses: Sequence[Address], destination: str, events: Sequence[str]) -> None:
