@@ -102,7 +102,8 @@ def failover(*addresses, scheme="tcp"):
     ],
 )
 def test_workers_share_the_groups_in_order(jvm, broker, name, kind, options):
-    share_work(broker.stomp, f"/queue/{name}", partial(JavaWorker, jvm, kind, failover(broker.openwire) + options, name))
+    url = failover(broker.openwire) + options
+    share_work(broker.stomp, f"/queue/{name}", partial(JavaWorker, jvm, kind, url, name))
 
 
 @pytest.mark.parametrize(("outcome", "following"), [("commit", b"order:1"), ("rollback", b"order:0")])

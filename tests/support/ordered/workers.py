@@ -133,7 +133,7 @@ def share_work(address: Address, destination: str, start: Callable[[Ledger, str]
 
 
 def retry_across(stomp: Callable[[], Address], queue: str, interrupt: Callable[[], object]) -> None:
-    """An order waits behind its unacknowledged first event, before and after `interrupt`, while another order goes on."""
+    """An order waits behind its unfinished first event, before and after `interrupt`, while another goes on."""
     destination = f"/queue/{queue}"
     send([stomp()], destination, ["slow:0", "slow:1", "quick:0"])
     with closing(Client(stomp())) as worker:
