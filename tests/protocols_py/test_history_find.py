@@ -31,7 +31,8 @@ def purge(node, queue):
 
 @pytest.mark.parametrize("source", [*PROTOCOLS, "rest"])
 def test_each_protocol_sets_a_group_and_a_key_that_are_found(node, name, source):
-    properties = {"JMSXGroupID": f"{name}-group", "_AMQ_DUPL_ID": f"{name}-key"}
+    key = "duplicate_key" if source == "stomp" else "_AMQ_DUPL_ID"
+    properties = {"JMSXGroupID": f"{name}-group", key: f"{name}-key"}
     if source == "rest":
         query = "&".join(map("=".join, properties.items()))
         assert node.request("POST", f"/api/message/{name}?type=queue&body=order&{query}").status == 200

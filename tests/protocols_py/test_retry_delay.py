@@ -105,10 +105,12 @@ def test_an_ordered_group_waits_behind_its_postponed_message(node):
     with Amqp(node.amqp_url) as client:
         client.send("slow.ordered", "created", "paid", group_id="order")
         inbox = client.receiver("slow.ordered")
-        modify(inbox.take()[0], clock_ms() + DELAY_MS, failed=False)
+        [created] = inbox.take()
+        due_ms = clock_ms() + DELAY_MS
+        modify(created, due_ms, failed=False)
         for expected in ("created", "paid"):
             [received] = inbox.take()
-            assert received.body == expected
+            assert received.body == expected and clock_ms() >= due_ms
             received.settle()
 
 
