@@ -62,6 +62,19 @@ impl<R: Stepped> Steps<R> {
     }
 }
 
+impl OperateRequest {
+    /// Limits the operation to the message at one position.
+    #[must_use]
+    pub fn at(self, position: u64) -> Self {
+        Self {
+            next: position,
+            end: position.saturating_add(1),
+            messages_max: 1,
+            ..self
+        }
+    }
+}
+
 impl OperateResponse {
     /// Adds the counts of the following step, and takes its position.
     pub fn add_step(&mut self, step: Self) {

@@ -36,7 +36,7 @@ pub use api::cron::Cron;
 pub use api::effect::{Delivery, Effect, LoadRequest, Note};
 pub use api::handover::{DrainStep, Unfinished};
 pub use api::ids::{ConnectionId, DeliveryId, Receipt, SubscriptionId, TransactionId};
-pub use api::operation::{Action, Operation, Progress};
+pub use api::operation::{Action, Operation, Progress, Unblocking};
 pub use api::refusal::{BranchFault, Refusal};
 pub use api::retry::RetryTime;
 pub use api::schedule::{Repeat, Schedule};

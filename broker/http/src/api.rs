@@ -16,6 +16,7 @@ mod mqtt;
 mod network;
 mod pending;
 mod site;
+mod waiting;
 
 use axum::http::{StatusCode, header};
 use axum::routing::get;
@@ -85,6 +86,7 @@ pub(crate) fn routes() -> Router<App> {
         .merge(destinations::queues::routes())
         .merge(destinations::topics::routes())
         .merge(messages::routes())
+        .merge(waiting::routes())
         .merge(clients::routes())
         .merge(mqtt::routes())
         .merge(history::routes())

@@ -33,6 +33,7 @@ mod sso;
 mod table;
 mod text;
 mod topology;
+mod waiting;
 
 use axum::Router;
 use axum::extract::{Request, State};

@@ -12,6 +12,7 @@ pub mod network;
 pub mod scheduled;
 pub(crate) mod send;
 pub mod topic;
+mod waiting_groups;
 
 use std::time::{Duration, UNIX_EPOCH};
 

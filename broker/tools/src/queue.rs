@@ -91,18 +91,35 @@ struct PurgeArgs {
 }
 
 /// Move messages to the end of another queue, or to a topic.
+///
+/// With --dead-letter, one message becomes a dead letter instead, so that its ordered group can continue.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   replicamq queue move orders orders.old
   replicamq queue move orders orders.north --selector \"region = 'north'\" --dry-run
-  replicamq queue move orders /topic/orders --max 1")]
+  replicamq queue move orders /topic/orders --max 1
+  replicamq queue move orders --dead-letter --position 17 --id ID:client-17-1")]
 struct MoveArgs {
     /// The source queue
     queue: String,
 
     /// The target destination; created if it does not exist
-    to: String,
+    #[arg(required_unless_present = "dead_letter")]
+    to: Option<String>,
+
+    /// Move the message that --position or --id names to the dead-letter queue of the policy
+    #[arg(long, requires = "message", conflicts_with_all = ["to", "selector", "max"])]
+    dead_letter: bool,
+
+    /// With --dead-letter: close this connection if it holds the message, which requeues its other messages
+    #[arg(
+        long,
+        value_name = "ID",
+        requires = "dead_letter",
+        conflicts_with = "to"
+    )]
+    close_connection: Option<u64>,
 
     #[command(flatten)]
     chosen: Chosen,
@@ -133,20 +150,25 @@ struct CopyArgs {
     node: NodeArgs,
 }
 
-/// Send dead letters back to their original destinations.
+/// Send dead letters back to their original destinations, or end the redelivery delay of a message.
 ///
-/// Each message is sent as a new message to the destination in its original-destination header. A message from a durable
+/// Each dead letter is sent as a new message to the destination in its original-destination header. A message from a durable
 /// subscription goes to the topic, and so to all of its subscribers. Messages without the header are skipped.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
   replicamq queue retry --dry-run
   replicamq queue retry --id ID:client-17-1
-  replicamq queue retry DLQ.orders --max 1")]
+  replicamq queue retry DLQ.orders --max 1
+  replicamq queue retry orders --now --position 17 --id ID:client-17-1")]
 struct RetryArgs {
-    /// The dead-letter queue
+    /// The dead-letter queue; with --now, the queue of the delayed message
     #[arg(default_value = "ActiveMQ.DLQ")]
     queue: String,
+
+    /// End the redelivery delay of the message that --position or --id names
+    #[arg(long, requires_all = ["queue", "message"], conflicts_with_all = ["selector", "max"])]
+    now: bool,
 
     #[command(flatten)]
     chosen: Chosen,
@@ -219,8 +241,15 @@ pub async fn queue(args: QueueArgs) -> anyhow::Result<()> {
             Work::purge(args.queue, &args.chosen).after(args.confirm),
             args.node,
         ),
-        Command::Move(args) => (Work::moving(args.queue, args.to, &args.chosen), args.node),
+        Command::Move(args) => {
+            let work = match args.to {
+                Some(to) => Work::moving(args.queue, to, &args.chosen),
+                None => Work::dead_letter(args.queue, &args.chosen, args.close_connection),
+            };
+            (work, args.node)
+        }
         Command::Copy(args) => (Work::copying(args.queue, args.to, &args.chosen), args.node),
+        Command::Retry(args) if args.now => (Work::retry_now(args.queue, &args.chosen), args.node),
         Command::Retry(args) => (Work::retry(args.queue, &args.chosen), args.node),
         Command::Pause(args) => (Work::pause(args.queue), args.node),
         Command::Resume(args) => (Work::resume(args.queue), args.node),

@@ -133,6 +133,7 @@ fn reads_and_sends(job: &str, entry: MessageLocator) -> Vec<Case> {
         ListHistory ListHistoryRequest { filter: purged() } => headers;
         DeadLetters DeadLettersRequest { queue: "orders" } => headers;
         ListGroups DestinationRequest { kind: "queue", name: "grouped" } => headers;
+        ListWaitingGroups DestinationRequest { kind: "queue", name: "grouped" } => [Login, Login, Served, Served];
 
         Send SendRequest { kind: "queue", name: "spare" } => [Login, Login, Denied, Served];
         ReplayHistory ChangeHistoryRequest { filter: purged() } => [Login, Login, Denied, Served];
@@ -156,6 +157,8 @@ fn changes_and_definitions() -> Vec<Case> {
         Operate OperateRequest { queue: "orders", action: QueueAction::Copy, to: "spare", messages_max: 1_u64 } => for_operators(Served);
         Operate OperateRequest { queue: "spare", action: QueueAction::Move, to: "other", messages_max: 1_u64 } => for_operators(Served);
         Operate OperateRequest { queue: "spare", action: QueueAction::Retry } => for_operators(Served);
+        Operate OperateRequest { queue: "spare", action: QueueAction::RetryNow, message_id: "none" } => for_operators(Served);
+        Operate OperateRequest { queue: "spare", action: QueueAction::DeadLetter, message_id: "none" } => for_operators(Served);
         Operate OperateRequest { queue: "spare", action: QueueAction::DeleteMessages } => for_operators(Served);
         Operate OperateRequest { queue: "spare", action: QueueAction::Pause } => for_operators(Served);
         Operate OperateRequest { queue: "spare", action: QueueAction::Resume } => for_operators(Served);

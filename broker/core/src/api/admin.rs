@@ -401,6 +401,47 @@ pub struct ConsumerStatus {
     pub statistics: Box<ConsumerStatistics>,
 }
 
+/// Totals over the groups of an ordered queue that have messages behind their first one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct GroupWaits {
+    pub groups: u64,
+    /// Without the first message of each group.
+    pub messages: u64,
+    pub longest_ms: u64,
+}
+
+/// A group of an ordered queue with `messages` that wait for its first message, `head`.
+#[derive(Debug, Clone, PartialEq)]
+pub struct GroupWait {
+    pub head: Arc<Message>,
+    pub position: u64,
+    pub messages: u64,
+    pub waited_ms: u64,
+    pub reason: WaitReason,
+}
+
+/// Why the first message of a group is not finished.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum WaitReason {
+    Retry {
+        due_ms: u64,
+        failures: u32,
+    },
+    /// A delayed retry whose time and counts only the store has.
+    ParkedRetry,
+    Unacknowledged(ConsumerStatus),
+    OpenTransaction(ConnectionId),
+    Prepared,
+    /// The consumer that acknowledged the group's previous message may still be processing it, or has no credit.
+    LastConsumer(ConsumerStatus),
+    Paused,
+    NoConsumer,
+    NoCredit,
+    NotSelected,
+    /// The broker is reading or committing it.
+    InProgress,
+}
+
 /// A reason why messages of a destination are not being consumed or accepted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Stall {
@@ -444,6 +485,10 @@ pub enum Stall {
     },
     Prepared {
         messages: usize,
+    },
+    /// An ordered queue reads no further until some of its waiting messages are finished.
+    OrderLimit {
+        messages_max: usize,
     },
     /// Acknowledged messages were delivered again, which the policy `trust_delivery_order` would have avoided.
     AvoidableRepeats {

@@ -4,6 +4,7 @@
 //! there, or stops. So nothing of it is lost with a master, and clients find their turn in between.
 
 use crate::api::history::Operator;
+use crate::api::ids::ConnectionId;
 
 /// What is to be done, with messages from `from` to below `to`.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -43,6 +44,12 @@ pub enum Action {
     },
     /// Dead letters go back to where they were sent.
     Retry,
+    /// Acts on one message, regardless of the selector.
+    Unblock {
+        /// The first message with this id. If it is empty, the first of the range.
+        id: String,
+        by: Unblocking,
+    },
     /// The queue's consumers get nothing until it is resumed.
     Pause,
     /// They get messages again.
@@ -53,6 +60,18 @@ pub enum Action {
     EndDurable {
         /// Whose it is; empty if it is shared by whoever knows its name.
         client_id: String,
+    },
+}
+
+/// What happens to a message that holds up its group.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Unblocking {
+    /// Its redelivery delay ends.
+    RetryNow,
+    /// It moves to the dead-letter queue of its policy.
+    DeadLetter {
+        /// The connection to close if it holds the message. Any other holder makes the operation fail.
+        close: Option<ConnectionId>,
     },
 }
 
@@ -71,4 +90,16 @@ pub struct Progress {
     pub to: u64,
     /// There is nothing to go on with.
     pub is_done: bool,
+}
+
+impl Progress {
+    /// The progress of a step that has looked at the messages below `end`, and changed none yet.
+    pub(crate) fn before(end: u64, operation: &Operation) -> Self {
+        Self {
+            from: end,
+            to: operation.to,
+            is_done: end >= operation.to,
+            ..Self::default()
+        }
+    }
 }

@@ -14,7 +14,7 @@ use crate::history::{Ending, Operator, Outline, Summary, Totals};
 use crate::keyspace::history::DeletedBacklog;
 use crate::keyspace::message::Log;
 use crate::state::connection::{Connection, Source};
-use crate::state::discard::{Removal, RemovalReason};
+use crate::state::discard::{DiscardReason, Removal, RemovalReason};
 use crate::state::entry::{Entry, Held};
 use crate::state::outbox::Safe;
 use crate::state::queue::feed::{Feed, Owner};
@@ -205,7 +205,8 @@ impl Broker {
         let Operator {
             user, operation, ..
         } = &self.history.operator;
-        let operator = (is_requested && !user.is_empty()).then(|| Party {
+        let is_rejected = removal.cause == Some(DiscardReason::Rejected);
+        let operator = ((is_requested || is_rejected) && !user.is_empty()).then(|| Party {
             user: user.clone(),
             ..Party::default()
         });

@@ -79,6 +79,7 @@ mod typed;
 mod undo;
 mod virtual_naming;
 mod virtual_topic;
+mod waiting_groups;
 mod watermark;
 mod wildcard_queue;
 mod work;

@@ -33,6 +33,7 @@ pub(crate) mod bundle;
 pub(crate) mod crashes;
 pub(crate) mod ends;
 pub(crate) mod flow;
+pub(crate) mod holder;
 pub(crate) mod origin;
 mod outstanding;
 pub(crate) mod pacing;

@@ -11,7 +11,7 @@ use super::link::{Link, Params};
 use super::outcome::Outcome;
 use super::page::Reply;
 use super::prompt::{self, Action, Prompt};
-use super::{Context, backlog, destinations, format, messages, mqtt, text};
+use super::{Context, backlog, destinations, format, messages, mqtt, text, waiting};
 use crate::error::HttpError;
 
 pub(super) async fn submit(cx: &Context, form: &Params) -> Result<Reply, HttpError> {
@@ -43,6 +43,7 @@ pub(super) async fn submit(cx: &Context, form: &Params) -> Result<Reply, HttpErr
             }
         }
         "purge-durable" => backlog::purge(cx).await.map(|outcome| (outcome, back)),
+        "retry-now" | "dead-letter" => waiting::act(cx).await.map(|outcome| (outcome, back)),
         "reload" => reload(cx).await.map(|outcome| (outcome, back)),
         "delete-destination" if kind == "queue" => {
             delete(cx, false).await.map(|it| (it, Link::to("queues")))

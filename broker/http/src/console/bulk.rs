@@ -77,11 +77,8 @@ impl Progress {
                 continue;
             };
             let one = wire::OperateRequest {
-                next: message.position,
-                end: message.position + 1,
-                messages_max: 1,
                 selector: String::new(),
-                ..request.clone()
+                ..request.clone().at(message.position)
             };
             self.sums.add_step(cx.admin.operate_to_end(one).await?);
         }

@@ -9,6 +9,7 @@ use super::link::Link;
 use super::page::{Page, Section};
 use super::policy::PolicyCards;
 use super::table::{self, Column, Pager};
+use super::waiting::WaitingGroups;
 use super::{Context, format, text};
 use crate::error::HttpError;
 
@@ -31,6 +32,7 @@ struct Detail<'a> {
     cx: &'a Context,
     destination: &'a wire::DestinationStatus,
     stalls: Vec<wire::Problem>,
+    waiting: Option<WaitingGroups<'a>>,
     policy: Option<PolicyCards<'a>>,
     charts: Vec<Chart>,
     consumers: wire::ListConsumersResponse,
@@ -104,6 +106,7 @@ pub(super) async fn detail(cx: &Context, kind: &str) -> Result<Page, HttpError> 
         cx,
         destination: &destination,
         stalls: detail.stalls,
+        waiting: WaitingGroups::of(cx, &destination).await?,
         policy: PolicyCards::new(cx, detail.limits, detail.policy),
         consumers: cx.admin.list_consumers(request).await?,
         charts: charts(cx, kind, name).await,

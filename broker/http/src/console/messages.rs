@@ -52,8 +52,11 @@ struct Detail<'a> {
 
 /// Identifies a message in a link. A position alone can be reused after a failover or after the queue is deleted.
 pub(super) fn reference(message: &wire::MessageDetail) -> String {
-    let digest = Sha256::digest(&message.id);
-    format!("{}-{}", message.position, hex::encode(&digest[..4]))
+    reference_to(message.position, &message.id)
+}
+
+pub(super) fn reference_to(position: u64, id: &str) -> String {
+    format!("{position}-{}", hex::encode(&Sha256::digest(id)[..4]))
 }
 
 /// `None` if the message has left the queue.

@@ -8,7 +8,7 @@ use super::bulk::{self, Progress};
 use super::history::undo::{self, Prediction};
 use super::link::{Link, Params};
 use super::page::Page;
-use super::{Context, backlog, destinations, format, network, text};
+use super::{Context, backlog, destinations, format, network, text, waiting};
 use crate::error::HttpError;
 
 #[derive(Debug)]
@@ -81,6 +81,9 @@ static ACTIONS: &[Action] = &[
     plain("move", "Move messages", "The target is created if it does not exist.").asking(TARGET),
     plain("copy", "Copy messages", "The target is created if it does not exist.").asking(TARGET),
     plain("retry", "Retry messages", "Each message returns to the destination that it was sent to."),
+    plain("retry-now", "Retry now", "The message is delivered again without the rest of its delay."),
+    plain("dead-letter", "Dead-letter message", "The message moves to the dead-letter queue, and its group continues without it. If you retry it from there, it joins the end of its group.")
+        .destructive(),
     plain("close", "Close connection", "Its unacknowledged messages are requeued. The client may reconnect.")
         .destructive(),
     plain("create-durable", "Create subscription", "The topic's messages are stored for it from now on.")
@@ -123,7 +126,7 @@ pub(super) struct Prompt<'a> {
     pub(super) error: String,
     pub(super) progress: Option<Progress>,
     explanation: String,
-    /// Set if history cannot restore everything that the action deletes.
+    /// A consequence to point out, such as deleted messages that history cannot restore.
     warning: String,
 }
 
@@ -224,6 +227,11 @@ impl<'a> Prompt<'a> {
                     self.facts.push(("User", one.user));
                     self.facts.push(("Address", one.address));
                 }
+            }
+            "retry-now" | "dead-letter" => {
+                let (facts, warning) = waiting::preview(cx).await?;
+                self.facts.extend(facts);
+                self.warning = warning;
             }
             "release" => self.facts = network::release_facts(cx, name).await?,
             "transfer" => {

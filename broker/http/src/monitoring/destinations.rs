@@ -145,6 +145,12 @@ impl Row<'_> {
         sum.producers += now.producers;
         sum.waiting += now.waiting;
         sum.oldest_age_ms = sum.oldest_age_ms.max(now.oldest_age_ms);
+        if let Some(waits) = now.group_waits {
+            let sum = sum.group_waits.get_or_insert_default();
+            sum.groups += waits.groups;
+            sum.messages += waits.messages;
+            sum.longest_ms = sum.longest_ms.max(waits.longest_ms);
+        }
     }
 }
 

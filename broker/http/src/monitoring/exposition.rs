@@ -18,7 +18,8 @@ use replicamq::host::{HistogramSnapshot, NodeMetrics};
 use replicamq_config::{MemberRole, ReportedStore, ZooKeeperState};
 use replicamq_panics::Scope;
 use replicamq_proto::admin::v1::{
-    BrokerTotals, DestinationStatus, DurableStatus, MemberStatus, NetworkStatus, StatusResponse,
+    BrokerTotals, DestinationStatus, DurableStatus, GroupWaits, MemberStatus, NetworkStatus,
+    StatusResponse,
 };
 
 use crate::store;
@@ -134,6 +135,13 @@ const DESTINATION: &[Column<DestinationStatus>] = &[
     ("destination_dequeued", Counter, "Messages acknowledged.", |one| Count(one.dequeued)),
     ("destination_expired", Counter, "Messages that expired.", |one| Count(one.expired)),
     ("destination_dropped", Counter, "Messages that slow subscribers lost.", |one| Count(one.dropped)),
+];
+
+#[rustfmt::skip]
+const GROUP_WAITS: &[Column<GroupWaits>] = &[
+    ("destination_waiting_groups", Gauge, "Ordered groups with messages behind an unfinished one.", |one| Count(one.groups)),
+    ("destination_group_waiting_messages", Gauge, "Messages behind an unfinished one of their ordered group.", |one| Count(one.messages)),
+    ("destination_longest_group_wait_seconds", Gauge, "The longest time that an ordered group has been waiting for one message.", |one| Milliseconds(one.longest_ms)),
 ];
 
 #[rustfmt::skip]
@@ -413,7 +421,12 @@ impl Writer<'_> {
         let rows = all
             .iter()
             .map(|one| ([("kind", &*one.kind), ("destination", &*one.name)], one));
-        self.table(DESTINATION, &rows.collect::<Vec<_>>())
+        let rows: Vec<_> = rows.collect();
+        self.table(DESTINATION, &rows)?;
+        let ordered = rows
+            .iter()
+            .filter_map(|(labels, one)| Some((*labels, one.group_waits.as_ref()?)));
+        self.table(GROUP_WAITS, &ordered.collect::<Vec<_>>())
     }
 
     fn durables(&mut self, all: &[DurableStatus]) -> fmt::Result {

@@ -87,6 +87,8 @@ macro_rules! calls {
             // The name of a group is a header of its messages.
             ListGroups list_groups own_list_groups(wire::DestinationRequest) -> wire::ListGroupsResponse
                 [Reads, Monitor, named(&it.kind, &it.name), Master, Slow, view()]
+            ListWaitingGroups list_waiting_groups own_list_waiting_groups(wire::DestinationRequest) -> wire::ListWaitingGroupsResponse
+                [Reads, Monitor, named(&it.kind, &it.name), Master, Slow, view()]
             RemoveGroups remove_groups own_remove_groups(wire::RemoveGroupsRequest) -> wire::Affected
                 [Changes, Operator, named(&it.kind, &it.name), Master, Slow, once("remove message groups", TOUCHED, |done| done.count)]
 

@@ -21,6 +21,7 @@ mod property;
 mod scheduled;
 mod send;
 mod stalls;
+mod waiting_groups;
 
 use std::time::Duration;
 

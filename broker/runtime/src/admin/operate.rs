@@ -3,7 +3,7 @@
 use futures::future::BoxFuture;
 use replicamq_core::admin::{Request, Response};
 use replicamq_core::history::Operator;
-use replicamq_core::{Action, Operation, Progress};
+use replicamq_core::{Action, ConnectionId, Operation, Progress, Unblocking};
 use replicamq_proto::admin::v1 as wire;
 use replicamq_proto::steps::{Steps, new_operation_number};
 
@@ -100,6 +100,8 @@ fn required(request: &wire::OperateRequest) -> (Role, &'static str) {
         wire::QueueAction::Move => (Role::Operator, "move messages"),
         wire::QueueAction::Copy => (Role::Operator, "copy messages"),
         wire::QueueAction::Retry => (Role::Operator, "retry messages"),
+        wire::QueueAction::RetryNow => (Role::Operator, "retry message now"),
+        wire::QueueAction::DeadLetter => (Role::Operator, "dead-letter message"),
         wire::QueueAction::Pause => (Role::Operator, "pause queue"),
         wire::QueueAction::Resume => (Role::Operator, "resume queue"),
         wire::QueueAction::Delete => (Role::Admin, "delete destination"),
@@ -110,7 +112,18 @@ fn required(request: &wire::OperateRequest) -> (Role, &'static str) {
 
 fn target(request: &wire::OperateRequest) -> String {
     let mut target = request.queue.clone();
+    let text = |number: Option<u64>| number.map(|it| it.to_string()).unwrap_or_default();
+    let is_unblocking = matches!(
+        request.action(),
+        wire::QueueAction::RetryNow | wire::QueueAction::DeadLetter
+    );
     let details = [
+        (
+            " at position ",
+            &text(position(request).filter(|_| is_unblocking)),
+        ),
+        (" closing connection ", &text(request.close_connection)),
+        (" with id ", &request.message_id),
         (" of ", &request.client_id),
         (" to ", &request.to),
         (" where ", &request.selector),
@@ -123,6 +136,21 @@ fn target(request: &wire::OperateRequest) -> String {
     target
 }
 
+/// The position of a request for a single message.
+fn position(request: &wire::OperateRequest) -> Option<u64> {
+    (request.next.checked_add(1) == Some(request.end)).then_some(request.next)
+}
+
+/// The request must name its message, so that repeating it cannot affect the next one.
+fn unblock(request: &wire::OperateRequest, by: Unblocking) -> Result<Action, AdminError> {
+    let id = request.message_id.clone();
+    if (id.is_empty() && position(request).is_none()) || !request.selector.is_empty() {
+        let reason = "name one message by its position, its id or both";
+        return Err(AdminError::Invalid(reason.to_owned()));
+    }
+    Ok(Action::Unblock { id, by })
+}
+
 fn operation(request: &wire::OperateRequest, operator: Operator) -> Result<Operation, AdminError> {
     let to = request.to.clone();
     let action = match request.action() {
@@ -130,6 +158,11 @@ fn operation(request: &wire::OperateRequest, operator: Operator) -> Result<Opera
         wire::QueueAction::Move => Action::Move { to },
         wire::QueueAction::Copy => Action::Copy { to },
         wire::QueueAction::Retry => Action::Retry,
+        wire::QueueAction::RetryNow => unblock(request, Unblocking::RetryNow)?,
+        wire::QueueAction::DeadLetter => {
+            let close = request.close_connection.map(ConnectionId);
+            unblock(request, Unblocking::DeadLetter { close })?
+        }
         wire::QueueAction::Pause => Action::Pause,
         wire::QueueAction::Resume => Action::Resume,
         wire::QueueAction::Delete => Action::Forget,

@@ -102,8 +102,11 @@ pub(super) fn operated(request: &wire::OperateRequest) -> Vec<Touched> {
         wire::QueueAction::Move | wire::QueueAction::Copy => address(&request.to),
         // Each message names its own origin.
         wire::QueueAction::Retry => filtered(),
+        // The policy chooses the dead-letter queue, as it does for a consumer's rejection.
+        wire::QueueAction::DeadLetter => request.close_connection.map_or_else(none, connection),
         wire::QueueAction::Unspecified => any(),
         wire::QueueAction::DeleteMessages
+        | wire::QueueAction::RetryNow
         | wire::QueueAction::Pause
         | wire::QueueAction::Resume
         | wire::QueueAction::Delete => none(),

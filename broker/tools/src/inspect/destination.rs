@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use super::clients::consumer_table;
 use super::explain::policy_lines;
+use super::waiting_groups::WaitingGroups;
 use super::{ALL, Client, Common, counted, duration, fields, named};
 use crate::status::{Access, call};
 use crate::terminal::{self, bytes, table};
@@ -161,6 +162,8 @@ pub(crate) struct Target {
 struct Shown {
     status: DestinationStatus,
     stalls: Vec<Problem>,
+    #[serde(flatten)]
+    waiting: WaitingGroups,
     limits: Vec<EffectiveLimit>,
     policy: Vec<EffectiveSetting>,
     consumers: Vec<ConsumerStatus>,
@@ -198,7 +201,9 @@ impl Target {
     pub(crate) async fn show(&self, kind: DestinationKind) -> anyhow::Result<()> {
         let (access, request) = self.request(kind)?;
         let DestinationRequest { kind, name } = request.clone();
-        let detail = call(&access, request, Client::get_destination).await?;
+        let detail = call(&access, request.clone(), Client::get_destination).await?;
+        let mut status = detail.status.unwrap_or_default();
+        let waiting = WaitingGroups::fetch(&access, request, &mut status).await?;
         let consumers = ListConsumersRequest {
             kind: kind.clone(),
             name: name.clone(),
@@ -208,7 +213,8 @@ impl Target {
         let consumers = call(&access, consumers, Client::list_consumers).await?;
         let history = call(&access, HistoryRequest { kind, name }, Client::history).await?;
         let shown = Shown {
-            status: detail.status.unwrap_or_default(),
+            status,
+            waiting,
             stalls: detail.stalls,
             limits: detail.limits,
             policy: detail.policy,
@@ -277,13 +283,18 @@ impl Shown {
         ]);
         lines.push(String::new());
         lines.extend(policy_lines(&self.limits, &self.policy));
-        if self.stalls.is_empty() {
+        let waiting = self.waiting.lines(status);
+        if self.stalls.is_empty() && waiting.is_empty() {
             lines.push("Nothing is holding up messages.".to_owned());
         }
         for stall in &self.stalls {
             lines.push(format!("{}: {}", stall.severity, stall.summary));
             lines.push(format!("  {}", stall.remedy));
         }
+        if !self.stalls.is_empty() && !waiting.is_empty() {
+            lines.push(String::new());
+        }
+        lines.extend(waiting);
         lines.push(String::new());
         lines.extend(consumer_table(&self.consumers));
         lines

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 use replicamq_proto::admin::v1::{OperateRequest, OperateResponse, QueueAction};
 use replicamq_proto::steps::Steps;
 
@@ -21,6 +21,7 @@ pub(crate) const UNCERTAIN_COUNT: &str =
 
 /// To which messages.
 #[derive(Debug, Args)]
+#[command(group = ArgGroup::new("message").args(["id", "position"]).multiple(true))]
 pub(super) struct Chosen {
     /// Only messages that match this JMS selector
     #[arg(long, value_name = "CONDITION", value_parser = filled)]
@@ -88,8 +89,7 @@ impl Work {
         self.request.messages_max = chosen.max.unwrap_or(u64::MAX);
         self.request.dry_run = chosen.dry_run;
         if let Some(position) = chosen.position {
-            (self.request.next, self.request.end) = (position, position + 1);
-            self.request.messages_max = 1;
+            self.request = self.request.at(position);
         }
         self
     }
@@ -122,6 +122,28 @@ impl Work {
     pub(super) fn retry(queue: String, chosen: &Chosen) -> Self {
         let words = ["send back", "Sent back"];
         Self::new(QueueAction::Retry, words, queue).chosen(chosen)
+    }
+
+    pub(super) fn retry_now(queue: String, chosen: &Chosen) -> Self {
+        let mut work = Self::new(QueueAction::RetryNow, ["retry", "Retried"], queue).one(chosen);
+        work.place = format!("in {}", work.request.queue);
+        work
+    }
+
+    pub(super) fn dead_letter(queue: String, chosen: &Chosen, close: Option<u64>) -> Self {
+        let words = ["dead-letter", "Dead-lettered"];
+        let mut work = Self::new(QueueAction::DeadLetter, words, queue).one(chosen);
+        work.request.close_connection = close;
+        work
+    }
+
+    /// For an action on the one message that an id or a position names.
+    fn one(mut self, chosen: &Chosen) -> Self {
+        self = self.chosen(chosen);
+        self.request.selector.clear();
+        self.request.message_id = chosen.id.clone().unwrap_or_default();
+        self.request.messages_max = 1;
+        self
     }
 
     pub(super) fn pause(queue: String) -> Self {
@@ -265,6 +287,13 @@ impl Work {
             format!("{}.", self.count(tally.done))
         };
         let mut lines = vec![summary];
+        let is_for_one = matches!(
+            self.request.action(),
+            QueueAction::RetryNow | QueueAction::DeadLetter
+        );
+        if is_for_one && tally.done == 0 {
+            lines.push("The queue has no such message: it may have been consumed.".to_owned());
+        }
         if tally.in_flight > 0 {
             let left = tally.in_flight;
             lines.push(format!("Skipped {left}: in flight to consumers."));

@@ -89,6 +89,8 @@ fn across_the_boundary() -> Vec<(&'static str, Vec<u8>, Outcome)> {
         Operate OperateRequest { queue: "mine.q", action: QueueAction::Copy, to: "orders", messages_max: 1_u64 } => Denied;
         Operate OperateRequest { queue: "mine.q", action: QueueAction::Move, to: "mine.r,orders", messages_max: 1_u64 } => Denied;
         Operate OperateRequest { queue: "orders", action: QueueAction::Move, to: "mine.q", messages_max: 1_u64 } => Denied;
+        Operate OperateRequest { queue: "mine.q", action: QueueAction::DeadLetter, message_id: "none" } => Served;
+        Operate OperateRequest { queue: "mine.q", action: QueueAction::DeadLetter, message_id: "none", close_connection: 1_u64 } => MISSING;
         Operate OperateRequest { queue: "mine.q", action: QueueAction::DeleteMessages, messages_max: 9_u64 } => Served;
         ReplayHistory ChangeHistoryRequest { filter: own(), to: "mine.r" } => Served;
         ReplayHistory ChangeHistoryRequest { filter: own(), to: "orders" } => Denied;

@@ -3,15 +3,19 @@
 mod clients;
 mod management;
 mod stalls;
+mod waiting;
 
 use crate::api::address::DestinationKind;
-use crate::api::admin::{Destination, DurableDetails, Failure, Totals, arrival_ms};
+use crate::api::admin::{
+    Destination, DurableDetails, Failure, GroupWait, GroupWaits, QueuedMessage, Totals, arrival_ms,
+};
 use crate::broker::{Broker, DestinationDetails, DestinationStatus, DurableStatus};
 use crate::state::queue::feed::{Feed, Owner};
 use crate::state::statistics::Counters;
 use crate::state::topic::Topic;
 use crate::state::topic::collection::DurableKey;
 use crate::state::transaction::Target;
+use waiting::WaitingGroups;
 
 impl Broker {
     pub(in crate::broker) fn existing(&self, destination: &Destination) -> Result<Target, Failure> {
@@ -74,6 +78,7 @@ impl Broker {
             status,
             statistics: None,
             standstill_ms,
+            group_waits: WaitingGroups::of(self, target).map(|it| it.totals()),
             removed: usage.removed.by_name(),
             producers: self.producers.of(&self.aim_at(target)).len(),
             expired: counters.expired,
@@ -82,6 +87,24 @@ impl Broker {
             bytes_max: self.effective_bytes_max(target),
             is_dead_letter_queue,
         }
+    }
+
+    /// The positions of the messages for which the groups of an ordered queue have waited longest.
+    pub fn waiting_heads(&self, queue: &Destination) -> Result<Vec<u64>, Failure> {
+        let groups = WaitingGroups::of(self, self.existing(queue)?);
+        let longest = groups.iter().flat_map(WaitingGroups::longest);
+        Ok(longest.map(|it| it.head).collect())
+    }
+
+    /// Explains the waits for those of these messages that are still among [`Self::waiting_heads`].
+    pub fn waiting_groups(
+        &self,
+        queue: &Destination,
+        heads: &[QueuedMessage],
+    ) -> Result<(Option<GroupWaits>, Vec<GroupWait>), Failure> {
+        let groups = WaitingGroups::of(self, self.existing(queue)?);
+        let (totals, waits) = groups.map(|it| (it.totals(), it.explain(heads))).unzip();
+        Ok((totals, waits.unwrap_or_default()))
     }
 
     /// For a topic, this includes its durable and shared subscriptions.

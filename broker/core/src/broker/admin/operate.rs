@@ -4,6 +4,8 @@
 //! other, whenever the master dies. What a consumer has stays with it. Only all messages of a queue at
 //! once are deleted without being read, and only if history does not keep them.
 
+mod unblock;
+
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -17,7 +19,7 @@ use crate::api::operation::{Action, Operation, Progress};
 use crate::api::refusal::Refusal;
 use crate::broker::commit::read;
 use crate::broker::outbound::dead_letter::revived;
-use crate::broker::outbound::parking;
+use crate::broker::outbound::parking::{self, WaitSearch};
 use crate::broker::{Broker, LoadFor};
 use crate::history::Operator;
 use crate::keyspace::message::Log;
@@ -30,6 +32,7 @@ use crate::state::queue::feed::{Feed, Owner};
 use crate::state::transaction::{Prepared, Target};
 use crate::util::slab::Key;
 use crate::util::work::WorkBudget;
+use unblock::Unblock;
 
 /// Operations at a time.
 const OPERATIONS_MAX: usize = 16;
@@ -46,6 +49,8 @@ pub(in crate::broker) struct Operating {
     /// The queue, if it is about one.
     feed: Option<Key<Feed>>,
     selector: Option<Selector>,
+    /// Set while it reads the waits of parked messages instead of the queue.
+    search: Option<Box<WaitSearch>>,
     next: Next,
 }
 
@@ -103,6 +108,7 @@ impl Broker {
                 feed: None,
                 token,
                 selector: None,
+                search: None,
             });
         }
         let selector = Selector::parse_in(
@@ -138,7 +144,11 @@ impl Broker {
                 self.done(progress)
             }
             Action::EndDurable { .. } => unreachable!("it is about no queue"),
-            Action::Delete | Action::Move { .. } | Action::Copy { .. } | Action::Retry => {
+            Action::Delete
+            | Action::Move { .. }
+            | Action::Copy { .. }
+            | Action::Retry
+            | Action::Unblock { .. } => {
                 self.loads.last_token += 1;
                 let token = self.loads.last_token;
                 let committed = self.outbox.committed();
@@ -153,6 +163,7 @@ impl Broker {
             feed: Some(feed),
             token,
             selector,
+            search: None,
             next,
         })
     }
@@ -204,11 +215,15 @@ impl Broker {
 
     /// It is done when everything so far is committed.
     fn done(&self, progress: Progress) -> Next {
-        let batch = match self.outbox.everything() {
+        let batch = self.newest_batch();
+        Next::Committed { batch, progress }
+    }
+
+    fn newest_batch(&self) -> u64 {
+        match self.outbox.everything() {
             Safe::Committed(batch) => batch,
             Safe::Now | Safe::Later => 0,
-        };
-        Next::Committed { batch, progress }
+        }
     }
 
     /// Operations go on, or are answered.
@@ -237,6 +252,9 @@ impl Broker {
         let log = feed.map(|feed| feed.log);
         let log = log.unwrap_or(Log::Queue(u32::MAX));
         self.loads.pending.insert(token, LoadFor::Operation);
+        if let Some(search) = &operating.search {
+            return effects.push(search.read(token));
+        }
         effects.push(Effect::Load(LoadRequest {
             token,
             from: log.key_bytes(from),
@@ -265,25 +283,41 @@ impl Broker {
             ..Progress::default()
         };
         if let Some(key) = operating.feed.filter(|key| self.feeds.get(*key).is_some()) {
-            self.feeds[key].recall_held(&mut self.memory);
-            let feed = &self.feeds[key];
-            let loaded = read(feed, pairs, &self.outbox.encoder.bodies);
-            let (page, end) = page(feed, &operating.operation, loaded, more);
+            if let Action::Unblock { .. } = operating.operation.action {
+                return Unblock::new(self, key).loaded(operating, (token, pairs, more), effects);
+            }
+            let (page, end) = self.page_for((key, &operating.operation), (token, pairs, more));
             self.history
                 .operator
                 .clone_from(&operating.operation.operator);
             progress = self.work_on((key, &operating), page, end, effects);
             self.history.operator = Operator::default();
-            self.fit_history(key);
-            let feed = &mut self.feeds[key];
-            feed.gone.read_ends(token, self.outbox.committed());
-            // What was ready may be gone, and more is to be read.
-            feed.views.stir_all();
-            self.dispatch(key, effects);
+            self.serve_after_page(key, effects);
         }
         operating.next = self.done(progress);
         self.admin.operations.push(operating);
         self.outbox.urge();
+    }
+
+    /// Ends a read, and returns its messages and the position at which the page ends.
+    fn page_for(
+        &mut self,
+        (key, operation): (Key<Feed>, &Operation),
+        (token, pairs, more): (u64, Vec<(Bytes, Bytes)>, bool),
+    ) -> (Vec<Entry>, u64) {
+        let feed = &mut self.feeds[key];
+        feed.recall_held(&mut self.memory);
+        let loaded = read(feed, pairs, &self.outbox.encoder.bodies);
+        let page = page(feed, operation, loaded, more);
+        feed.gone.read_ends(token, self.outbox.committed());
+        page
+    }
+
+    fn serve_after_page(&mut self, key: Key<Feed>, effects: &mut Vec<Effect>) {
+        self.fit_history(key);
+        // What was ready may be gone, and more is to be read.
+        self.feeds[key].views.stir_all();
+        self.dispatch(key, effects);
     }
 
     /// Does it to the messages of one page, which ends before `end`.
@@ -295,12 +329,7 @@ impl Broker {
         effects: &mut Vec<Effect>,
     ) -> Progress {
         let operation = &operating.operation;
-        let mut progress = Progress {
-            from: end,
-            to: operation.to,
-            is_done: end >= operation.to,
-            ..Progress::default()
-        };
+        let mut progress = Progress::before(end, operation);
         // A purge that reads the queue only for history empties it like one that does not.
         let takes_expired = operation.action == Action::Delete
             && operating.selector.is_none()
@@ -387,6 +416,7 @@ impl Broker {
             | Action::Pause
             | Action::Resume
             | Action::Forget
+            | Action::Unblock { .. }
             | Action::EndDurable { .. } => return Ok(None),
         };
         if operation.dry_run {
@@ -407,12 +437,10 @@ impl Broker {
 
     /// A message that nobody has leaves its queue.
     pub(super) fn take_out(&mut self, key: Key<Feed>, entry: &Entry, removal: Removal) {
+        let was_delayed = self.end_wait(key, entry.sequence);
         let feed = &mut self.feeds[key];
-        if let Some(due_ms) = feed.failed.end_wait(entry.sequence) {
-            self.redeliveries
-                .waits
-                .remove(&(due_ms, key, entry.sequence));
-        } else if !parking::unpark(feed, entry.sequence, &mut self.outbox.encoder)
+        if !was_delayed
+            && !parking::unpark(feed, entry.sequence, &mut self.outbox.encoder)
             && !feed.take_passed_over(entry.sequence, &mut self.memory)
         {
             feed.backlog.taken(entry.sequence, &mut self.memory);
@@ -420,6 +448,15 @@ impl Broker {
                 .taken(entry.sequence, &entry.message, &mut self.memory);
         }
         self.consume(key, entry, removal);
+    }
+
+    /// Returns false unless the message waits for its redelivery without being parked. It stays open.
+    fn end_wait(&mut self, key: Key<Feed>, sequence: u64) -> bool {
+        let due_ms = self.feeds[key].failed.end_wait(sequence);
+        if let Some(due_ms) = due_ms {
+            self.redeliveries.waits.remove(&(due_ms, key, sequence));
+        }
+        due_ms.is_some()
     }
 
     /// What waits for its redelivery is with nobody either, and does not come back.

@@ -62,6 +62,8 @@ pub struct DestinationDetails {
     pub is_dead_letter_queue: bool,
     /// For a queue with messages that consumers should take: the time since one left it under this master.
     pub standstill_ms: u64,
+    /// Only for an ordered queue.
+    pub group_waits: Option<crate::admin::GroupWaits>,
     /// The names of the reasons, with their counts.
     pub removed: Vec<(&'static str, u64)>,
     /// Only for the management beans. The counters then start at the last reset.

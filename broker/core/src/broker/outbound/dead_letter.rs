@@ -51,6 +51,8 @@ pub(in crate::broker) enum Cause {
     Expired,
     /// It exceeded the pending limit of a topic subscriber.
     Dropped,
+    /// This user requested it.
+    Operator(String),
 }
 
 impl fmt::Display for Cause {
@@ -63,6 +65,7 @@ impl fmt::Display for Cause {
             Self::Poisoned(None) => f.write_str("rejected by the consumer"),
             Self::Poisoned(Some(cause)) => f.write_str(cause),
             Self::Crashed(times) => write!(f, "its consumer crashed {times} times"),
+            Self::Operator(user) => write!(f, "dead-lettered by the operator {user}"),
             Self::Expired => f.write_str("expired"),
             Self::Dropped => f.write_str("exceeded the pending limit of a topic subscriber"),
         }
@@ -143,29 +146,27 @@ impl Broker {
         cause: &Cause,
     ) -> (Removal, Safe) {
         let policy = self.source_policy(source, message);
-        let is_wanted = (is_lasting(source, message, cause) || policy.dead_letter_non_persistent)
-            && match cause {
-                Cause::Expired => policy.dead_letter_expired,
-                Cause::Dropped => policy.dead_letter_dropped,
-                Cause::Failed { .. } | Cause::Poisoned(_) | Cause::Crashed(_) => {
-                    policy.dead_letter_rejected
-                }
-            };
-        let letters = policy
-            .dead_letter_queue
-            .of(self.origin(source, message).name);
+        let is_kept = is_lasting(source, message, cause) || policy.dead_letter_non_persistent;
+        let is_wanted = match cause {
+            Cause::Expired => is_kept && policy.dead_letter_expired,
+            Cause::Dropped => is_kept && policy.dead_letter_dropped,
+            Cause::Failed { .. } | Cause::Poisoned(_) | Cause::Crashed(_) => {
+                is_kept && policy.dead_letter_rejected
+            }
+            Cause::Operator(_) => true,
+        };
         let reason = match cause {
             Cause::Expired => DiscardReason::Expired,
             Cause::Dropped => DiscardReason::SlowSubscriber,
-            Cause::Failed { .. } | Cause::Poisoned(_) | Cause::Crashed(_) => {
+            Cause::Failed { .. } | Cause::Poisoned(_) | Cause::Crashed(_) | Cause::Operator(_) => {
                 DiscardReason::Rejected
             }
         };
         if self.records_history() {
             self.history.failure = cause.to_string();
         }
-        let Some(letters) = letters.filter(|_| is_wanted && !self.is_at_rest(source, message))
-        else {
+        let letters = is_wanted.then(|| self.dead_letter_queue(source, message));
+        let Some(letters) = letters.flatten() else {
             return (Removal::new(reason), Safe::Now);
         };
         let removal = Removal {
@@ -203,6 +204,19 @@ impl Broker {
         self.tell_message(Fate::Dead, source, message);
         let safe = self.enqueue(letters, letter, encoded_bytes);
         (removal.to(Target::Queue(letters)), safe)
+    }
+
+    /// The name of the queue that takes a message as a dead letter; `None` if there is none, or it is there already.
+    pub(in crate::broker) fn dead_letter_queue(
+        &self,
+        source: Source,
+        message: &Message,
+    ) -> Option<String> {
+        let policy = self.source_policy(source, message);
+        let letters = policy
+            .dead_letter_queue
+            .of(self.origin(source, message).name);
+        letters.filter(|_| !self.is_at_rest(source, message))
     }
 
     /// Whether a message that a non-durable subscriber misses can become a dead letter.

@@ -98,13 +98,8 @@ impl Parking {
                 loads
                     .pending
                     .insert(loads.last_token, LoadFor::Parked(*key));
-                effects.push(Effect::Load(LoadRequest {
-                    token: loads.last_token,
-                    from: wait_key(feed.failures(), cursor.first),
-                    to: wait_key(feed.failures(), END),
-                    pairs_max: room.min(PAGE_WAITS),
-                    bytes_max: 1 << 20,
-                }));
+                let from = (feed.failures(), cursor.first);
+                effects.push(read_waits(loads.last_token, from, room));
             }
             cursor.is_reading || !feed.failed.parked.is_empty()
         });
@@ -121,9 +116,7 @@ impl Parking {
         let (cursor, mut due) = (self.0.entry(key).or_default(), Vec::new());
         cursor.is_reading = false;
         for (key, value) in pairs {
-            let (sequence, record) = parse_wait(&key, value).unwrap_or_else(|damage| {
-                panic!("the record under key {key:02x?} is damaged: {damage}")
-            });
+            let (sequence, record) = stored_wait(&key, value);
             cursor.first = (record.due_ms, sequence);
             if !has_waited(feed, record.due_ms, now_ms) {
                 return due;
@@ -140,6 +133,58 @@ impl Parking {
         }
         due
     }
+}
+
+/// Looks for the wait of one parked message, page by page, because its key begins with the unknown due time.
+#[derive(Debug)]
+pub(in crate::broker) struct WaitSearch {
+    pub(in crate::broker) entry: Entry,
+    of: Of,
+    from: Position,
+}
+
+impl WaitSearch {
+    pub(in crate::broker) fn new(feed: &Feed, entry: Entry) -> Self {
+        let (of, from) = (feed.failures(), (0, 0));
+        Self { entry, of, from }
+    }
+
+    pub(in crate::broker) fn read(&self, token: u64) -> Effect {
+        read_waits(token, (self.of, self.from), PAGE_WAITS)
+    }
+
+    /// Whether the page has the wait. If so, it is deleted, and the entry gets its counts.
+    pub(in crate::broker) fn take_record(
+        &mut self,
+        pairs: Vec<(Bytes, Bytes)>,
+        encoder: &mut BatchEncoder,
+    ) -> bool {
+        for (key, value) in pairs {
+            let (sequence, record) = stored_wait(&key, value);
+            if sequence == self.entry.sequence {
+                (self.entry.deliveries, self.entry.failures) = (record.deliveries, record.failures);
+                encoder.delete(&key);
+                return true;
+            }
+            self.from = (record.due_ms, sequence + 1);
+        }
+        false
+    }
+}
+
+fn read_waits(token: u64, (of, from): (Of, Position), waits_max: usize) -> Effect {
+    Effect::Load(LoadRequest {
+        token,
+        from: wait_key(of, from),
+        to: wait_key(of, END),
+        pairs_max: waits_max.min(PAGE_WAITS),
+        bytes_max: 1 << 20,
+    })
+}
+
+fn stored_wait(key: &[u8], value: Bytes) -> (u64, Record) {
+    parse_wait(key, value)
+        .unwrap_or_else(|damage| panic!("the record under key {key:02x?} is damaged: {damage}"))
 }
 
 fn has_waited(feed: &Feed, due_ms: u64, now_ms: u64) -> bool {

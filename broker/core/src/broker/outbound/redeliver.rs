@@ -534,9 +534,11 @@ impl Broker {
         {
             return;
         }
-        let Some(entry) =
-            (self.clients).take_culprit(culprit, &mut self.transactions, &mut self.memory)
-        else {
+        let Some(entry) = (self.clients).take_delivery(
+            (consumer, culprit.delivery),
+            &mut self.transactions,
+            &mut self.memory,
+        ) else {
             return;
         };
         let cause = Cause::Crashed(culprit.crashes);

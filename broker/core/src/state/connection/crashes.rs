@@ -196,22 +196,22 @@ impl Clients {
         culprits
     }
 
-    /// Takes a culprit from its consumer, or from the local transaction that has acknowledged it.
-    pub(crate) fn take_culprit(
+    /// Takes a delivery from a consumer whose connection is about to end, or from the local transaction that has
+    /// acknowledged it.
+    pub(crate) fn take_delivery(
         &mut self,
-        culprit: &Culprit,
+        (consumer, delivery): (Key<Subscription>, DeliveryId),
         transactions: &mut Slab<Transaction>,
         memory: &mut Memory,
     ) -> Option<Entry> {
-        let only = culprit.delivery..=culprit.delivery;
-        if let Some((_, entry)) = self.take_back(culprit.consumer, &only, memory) {
+        if let Some((_, entry)) = self.take_back(consumer, &(delivery..=delivery), memory) {
             return Some(entry);
         }
-        let connection = &self.connections[self.subscriptions[culprit.consumer].connection];
+        let connection = &self.connections[self.subscriptions[consumer].connection];
         connection.transactions.values().find_map(|key| {
             let transaction = transactions.get_mut(*key).filter(|it| it.xid.is_none())?;
             let all = &mut transaction.acknowledged;
-            let index = all.iter().position(|it| it.delivery == culprit.delivery)?;
+            let index = all.iter().position(|it| it.delivery == delivery)?;
             Some(all.remove(index).entry)
         })
     }

@@ -267,6 +267,13 @@ impl Failed {
             || self.parked.contains(sequence)
     }
 
+    /// The due time and the failures of a message that waits in memory.
+    pub(crate) fn delay_of(&self, sequence: u64) -> Option<(u64, u32)> {
+        let due_ms = *self.waiting.get(&sequence)?;
+        let volatile = self.volatile.get(&sequence).map(|entry| entry.failures);
+        Some((due_ms, volatile.unwrap_or(self.counts(sequence).1)))
+    }
+
     /// It waits no more, and does not come back. Gives until when it would have.
     pub(crate) fn end_wait(&mut self, sequence: u64) -> Option<u64> {
         self.volatile.remove(&sequence);

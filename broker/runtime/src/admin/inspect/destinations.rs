@@ -278,6 +278,7 @@ pub(super) fn listed(details: DestinationDetails) -> Listed {
         bytes_max: details.bytes_max,
         stuck_ms: details.standstill_ms,
         is_dead_letter_queue: details.is_dead_letter_queue,
+        group_waits: details.group_waits.map(super::waiting_groups::totals),
         removed: details
             .removed
             .iter()

@@ -37,6 +37,7 @@ fn problem(code: &str, severity: &str, summary: String, remedy: &str) -> wire::P
 #[expect(clippy::too_many_lines, reason = "one table of texts")]
 fn describe(status: &wire::DestinationStatus, stall: &Stall) -> wire::Problem {
     let messages = |count: usize| counted(count as u64, "message");
+    let (is_queue, is_ordered) = (status.kind == "queue", status.group_waits.is_some());
     let (code, severity, summary, remedy) = match stall {
         Stall::Paused => (
             "paused",
@@ -117,7 +118,11 @@ fn describe(status: &wire::DestinationStatus, stall: &Stall) -> wire::Problem {
                 messages(consumer.in_flight),
                 stalled_ms / 1000
             ),
-            "If the consumer is stuck or abandoned, close its connection, which requeues the messages. A policy with abort_slow_consumer_after and abort_slow_consumer_when = \"stalled\" closes such consumers automatically.",
+            if is_ordered {
+                "Its groups wait for it. If it waits to fill a batch, make it acknowledge each message or limit the time of a batch. If it is stuck, close its connection, which requeues the messages."
+            } else {
+                "If the consumer is stuck or abandoned, close its connection, which requeues the messages. A policy with abort_slow_consumer_after and abort_slow_consumer_when = \"stalled\" closes such consumers automatically."
+            },
         ),
         Stall::NoSelectorMatches { consumer, messages } => (
             "no_selector_matches",
@@ -156,7 +161,11 @@ fn describe(status: &wire::DestinationStatus, stall: &Stall) -> wire::Problem {
                 counted(*count as u64, "waiting message"),
                 full(consumer)
             ),
-            "Check that the consumer acknowledges its messages. If you close its connection, its groups move to other consumers.",
+            if is_queue {
+                "A group stays with its first consumer, even while others are idle. To share the groups among all consumers and keep their order, set group_dispatch = \"ordered\" in the policy."
+            } else {
+                "A group stays with its first consumer, even while others are idle. Check that the consumer acknowledges its messages."
+            },
         ),
         Stall::RedeliveryDelay { messages: count } => (
             "redelivery_delay",
@@ -165,7 +174,26 @@ fn describe(status: &wire::DestinationStatus, stall: &Stall) -> wire::Problem {
                 "The redelivery delay holds back {} that a consumer rejected.",
                 messages(*count)
             ),
-            "Find out why the consumer fails. The policy's redelivery_delay sets the time between attempts.",
+            match (is_queue, is_ordered) {
+                (true, true) => {
+                    "Find out why the consumer fails. Later messages of the same group wait. `replicamq queue retry --now` ends a delay, and `replicamq queue move --dead-letter` lets the group continue without the message."
+                }
+                (true, false) => {
+                    "Find out why the consumer fails. `replicamq queue retry --now` ends a delay. Later messages overtake a delayed one; if message groups must keep their order, set group_dispatch = \"ordered\" in the policy."
+                }
+                (false, _) => {
+                    "Find out why the consumer fails. The policy's redelivery_delay sets the time between attempts."
+                }
+            },
+        ),
+        Stall::OrderLimit { messages_max } => (
+            "order_limit",
+            "warning",
+            format!(
+                "The queue has reached the limit of {} that wait in ordered groups, so no later message is delivered, whatever its group.",
+                messages(*messages_max)
+            ),
+            "Let the waiting groups continue: fix their consumers, or retry or dead-letter their first messages.",
         ),
         Stall::AvoidableRepeats { messages } => (
             "avoidable_repeats",
@@ -245,11 +273,11 @@ fn describe(status: &wire::DestinationStatus, stall: &Stall) -> wire::Problem {
     problem(code, severity, summary, remedy)
 }
 
-fn counted(count: u64, noun: &str) -> String {
+pub(super) fn counted(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
-fn named(consumer: &ConsumerStatus) -> String {
+pub(super) fn named(consumer: &ConsumerStatus) -> String {
     let details = [
         Some(format!("connection {}", consumer.connection.0)),
         consumer

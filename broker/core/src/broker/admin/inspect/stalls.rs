@@ -128,7 +128,9 @@ impl Broker {
     fn holds(&self, key: Key<Feed>, target: Target) -> Vec<Stall> {
         let feed = &self.feeds[key];
         let owners = feed.groups.held_by_owner();
-        let full = owners.filter(|(owner, _)| !self.head(*owner).can_take());
+        // The groups of an ordered queue wait for their last consumers all the time, and are listed separately.
+        let full =
+            owners.filter(|(owner, _)| feed.ordered.is_none() && !self.head(*owner).can_take());
         let groups = full
             .take(NAMED_MAX)
             .map(|(owner, messages)| Stall::GroupHeld {
@@ -147,6 +149,10 @@ impl Broker {
         }
         if let messages @ 1.. = feed.backlog.withheld_count() {
             stalls.push(Stall::Prepared { messages });
+        }
+        if feed.is_at_order_limit() {
+            let messages_max = self.limits.ordered_messages_max;
+            stalls.push(Stall::OrderLimit { messages_max });
         }
         stalls
     }
@@ -243,7 +249,7 @@ impl Broker {
         &subscriptions[subscriptions[key].head().unwrap_or(key)]
     }
 
-    fn named_consumer(&self, key: Key<Subscription>, target: Target) -> ConsumerStatus {
+    pub(super) fn named_consumer(&self, key: Key<Subscription>, target: Target) -> ConsumerStatus {
         self.consumer_status(self.head(key), Some(target))
     }
 }

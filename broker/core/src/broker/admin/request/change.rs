@@ -61,7 +61,7 @@ impl Broker {
         self.delete_retained(topic).then_some(1).ok_or_else(missing)
     }
 
-    pub(super) fn close_connection(
+    pub(in crate::broker) fn close_connection(
         &mut self,
         connection: ConnectionId,
         effects: &mut Vec<Effect>,

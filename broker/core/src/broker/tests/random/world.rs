@@ -372,6 +372,7 @@ impl World {
                 Order::Move { .. } => Operated::Moved,
                 Order::Copy { .. }
                 | Order::Retry
+                | Order::Unblock { .. }
                 | Order::Pause
                 | Order::Resume
                 | Order::Forget
