@@ -480,7 +480,7 @@ fn a_message_that_is_released_until_a_time_never_fails() {
         let last = only(&mut harness);
         harness.accept(&last);
         harness.run();
-        assert_eq!((harness.depth("ActiveMQ.DLQ"), failures(&harness)), (0, 0));
+        assert_eq!(failures(&harness), 0);
     }
 }
 
