@@ -160,5 +160,6 @@ def test_the_page_lists_every_file(language):
 
 def test_the_pages_are_generated_from_their_sources(tmp_path):
     subprocess.run([sys.executable, ROOT / "deploy/tutorials/generate", tmp_path], check=True)
-    pages = {page.name: page.read_text() for page in ROOT.glob("docs/tutorial-*.md")}
+    names = [f"tutorial-{example.name}.md" for example in EXAMPLES.iterdir()]
+    pages = {name: (ROOT / "docs" / name).read_text() for name in names}
     assert {page.name: page.read_text() for page in tmp_path.iterdir()} == pages, "run `make reference`"
