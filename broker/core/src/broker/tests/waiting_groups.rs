@@ -187,7 +187,7 @@ fn a_free_message_waits_for_a_consumer_that_can_take_it() {
         it.selector = Some("color = 'red'".to_owned())
     });
     assert_eq!(reason(&mut harness), WaitReason::NotSelected);
-    harness.subscribe_with(D, 1, "q", |it| it.credit = 0);
+    harness.subscribe_with(A, 1, "q", |it| it.credit = 0);
     assert_eq!(reason(&mut harness), WaitReason::NoCredit);
     run(&mut harness, operation(Action::Pause)).unwrap();
     assert_eq!(reason(&mut harness), WaitReason::Paused);

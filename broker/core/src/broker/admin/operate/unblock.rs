@@ -52,7 +52,7 @@ const DONE: Outcome = Outcome::Step(Progress {
 pub(super) struct Unblock<'a> {
     broker: &'a mut Broker,
     key: Key<Feed>,
-    /// Closed last, because a temporary queue ends with its connection.
+    /// Closed before the next dispatch, so that it does not get the next message of the group.
     closing: Option<ConnectionId>,
 }
 
@@ -83,10 +83,13 @@ impl<'a> Unblock<'a> {
             outcome
         };
         let broker = self.broker;
-        broker.serve_after_page(key, effects);
         if let Some(connection) = self.closing {
-            // It can only have ended meanwhile.
-            drop(broker.close_connection(connection, effects));
+            let closed = broker.close_connection(connection, effects);
+            closed.expect("it held the message");
+        }
+        // A temporary queue ends with its connection.
+        if broker.feeds.get(key).is_some() {
+            broker.serve_after_page(key, effects);
         }
         operating.next = match outcome {
             Ok(Outcome::Step(progress)) => broker.done(progress),
