@@ -260,6 +260,7 @@ def test_a_full_consumer_holds_up_its_group(node, connect, name):
     other.subscribe(name)
     other.send(name, "b", JMSXGroupID="g")
     assert "group-owner" in stall(node, name, "group_held")
+    assert 'group_dispatch = "ordered"' in text(node, "queue", "show", name)
     assert [one["is_in_flight"] for one in ask(node, "queue", "browse", name)] == [True, False]
 
 

@@ -114,7 +114,7 @@ def test_the_advice_for_other_queues_names_the_policy_and_the_actions_work_there
     text(node, "retry", name, "--now", "--id", first.headers["message-id"])
     client.nack(*client.take(1))
     assert "Dead-lettered 1 message" in text(node, "move", name, "--dead-letter", "--id", first.headers["message-id"])
-    series = re.findall(rf'^(\w+)\{{.*"{name}"\}}', node.get("/metrics").text, re.M)
+    series = re.findall(rf'^(\w+)\{{.*"{name}"\}}', node.get("/metrics").text, re.MULTILINE)
     assert series and [one for one in series if "group" in one] == []
 
 
@@ -125,8 +125,8 @@ def test_the_api_and_the_metrics_report_a_hung_consumer_whose_message_is_dead_le
     path = f"/api/v1/queues/{queue}"
     [group] = until("a group is listed", lambda: node.get(f"{path}/waiting-groups").json()["groups"])
     assert group["reason"] == "unacknowledged" and "worker-0" in group["summary"]
-    found = re.findall(rf'^replicamq_destination_(\w*group\w*)\{{.*"{queue}"\}} (\S+)$', node.get("/metrics").text, re.M)
-    metrics = {metric: float(value) for metric, value in found}
+    pattern = rf'^replicamq_destination_(\w*group\w*)\{{.*"{queue}"\}} (\S+)$'
+    metrics = {key: float(value) for key, value in re.findall(pattern, node.get("/metrics").text, re.MULTILINE)}
     assert metrics.pop("longest_group_wait_seconds") >= 1
     assert metrics == {"waiting_groups": 1, "group_waiting_messages": 2}
 
