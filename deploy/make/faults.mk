@@ -1,7 +1,7 @@
 ##@ Simulation and fault injection
 
 # Every target of this file that compiles the workspace is listed here, or depends on one that does.
-sim sim-resize sim-repair sim-jms sim-progress sim-history sim-network sim-sites disk model: claim-build-directory
+sim sim-resize sim-repair sim-jms sim-progress sim-history sim-ordered sim-network sim-sites disk model: claim-build-directory
 
 nemesis soak: BIN = $(RELEASE_BIN)
 soak: DEPS = tests
@@ -29,6 +29,10 @@ sim-progress: ## simulate busy Java applications with shared connections and XA,
 .PHONY: sim-history
 sim-history: ## simulate a cluster whose destinations keep their history, with the same variables as sim
 	@cargo sim --locked -- --exact every_seed_keeps_each_finished_copy_in_history
+
+.PHONY: sim-ordered
+sim-ordered: ## simulate queues with ordered groups, redelivery delays and XA, with the same variables as sim
+	@cargo sim --locked -- --exact every_seed_delivers_each_group_in_order
 
 .PHONY: sim-network
 sim-network: ## simulate a network of two or three clusters under faults, with the same variables as sim

@@ -6,6 +6,7 @@
 //! `make sim-network` does the same for networks of brokers, and `make sim-resize` for clusters that change their size.
 //! `make sim-sites` runs a primary site and its standby site, and `make sim-jms` a cluster with Java clients.
 //! `make sim-progress` checks that busy Java applications recover from the faults, and `make sim-repair` that a cluster repairs damaged stores.
+//! `make sim-ordered` runs queues with ordered groups.
 
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ use replicamq_simulation::pace::Since;
 use replicamq_simulation::plan::{FAULTS, Fault};
 use replicamq_simulation::repair::HARMS;
 use replicamq_simulation::simulation::{
-    CLUSTER, HISTORY, JMS, NETWORK, Outcome, PROGRESS, REPAIR, RESIZING, SITES, Suite, drill,
+    CLUSTER, HISTORY, JMS, NETWORK, ORDERED, Outcome, PROGRESS, REPAIR, RESIZING, SITES, Suite,
+    drill,
 };
 use replicamq_simulation::sites::steps::STEPS;
 use replicamq_simulation::slow::{self, Slowness};
@@ -25,6 +27,7 @@ use replicamq_simulation::world::Figures;
 /// As many as take a few seconds.
 const SEEDS: u64 = 400;
 const HISTORY_SEEDS: u64 = 60;
+const ORDERED_SEEDS: u64 = 100;
 const NETWORK_SEEDS: u64 = 200;
 const RESIZING_SEEDS: u64 = 100;
 const REPAIR_SEEDS: u64 = 200;
@@ -44,6 +47,7 @@ const PROGRESS_EVERY: Duration = Duration::from_secs(5);
 fn a_seed_gives_one_history() {
     assert_deterministic(CLUSTER, 8);
     assert_deterministic(REPAIR, 2);
+    assert_deterministic(ORDERED, 1);
 }
 
 #[test]
@@ -411,6 +415,24 @@ fn every_seed_lets_busy_java_applications_recover() {
 fn every_seed_keeps_each_finished_copy_in_history() {
     if let Some(batch) = run_batch(HISTORY, HISTORY_SEEDS).filter(|it| it.seeds >= HISTORY_SEEDS) {
         assert!(batch.figures.history_checked > 1_000);
+    }
+}
+
+#[test]
+fn every_seed_delivers_each_group_in_order() {
+    let Some(batch) = run_batch(ORDERED, ORDERED_SEEDS) else {
+        return;
+    };
+    let groups = batch.figures.groups;
+    tell(&format!("{groups:?}"));
+    if batch.seeds >= ORDERED_SEEDS {
+        let cases = [
+            groups.waited,
+            groups.inherited_delays,
+            groups.recovered_branches,
+            groups.blocking_branches,
+        ];
+        assert!(cases.into_iter().all(|count| count > 0), "{groups:?}");
     }
 }
 

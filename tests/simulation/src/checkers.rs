@@ -7,6 +7,7 @@ mod copies;
 mod cursors;
 pub mod custody;
 mod filled;
+pub mod groups;
 pub mod history;
 mod lease;
 pub mod ledger;
@@ -62,6 +63,8 @@ pub struct Checkers {
     pub(crate) site: Option<History>,
     /// Set if every destination has history.
     pub history: Option<history::MessageHistory>,
+    /// Set if the queues have ordered groups.
+    pub groups: Option<groups::GroupOrder>,
 }
 
 impl Checkers {
@@ -81,6 +84,7 @@ impl Checkers {
             ledger: Ledger::new(durables),
             custody: None,
             history: None,
+            groups: None,
             site: None,
         }
     }
@@ -245,6 +249,9 @@ impl Checkers {
                 Some(custody) => custody.committed(&self.ledger, sequence, ops),
                 None => self.ledger.committed(sequence, ops),
             };
+            if let Some(groups) = &mut self.groups {
+                groups.committed(&self.ledger, ops);
+            }
             let recorded = self
                 .history
                 .as_mut()
@@ -288,6 +295,9 @@ impl Checkers {
             return;
         }
         let committed = self.committed_once.known(node);
+        if let Some(groups) = &mut self.groups {
+            groups.receipted(epoch, receipt);
+        }
         let last = self.committed_once.last();
         let verdict = self.acknowledged.answered(nodes, node, committed, last);
         self.note(verdict);

@@ -3,6 +3,7 @@
 //! They behave like `failover:` clients: one that loses its connection, or waits too long for
 //! an answer, goes to another node that serves, and asks again for what was not answered.
 
+mod branches;
 pub mod consumer;
 pub mod producer;
 

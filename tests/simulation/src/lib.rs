@@ -13,6 +13,7 @@ pub mod effects;
 pub mod faults;
 mod files;
 pub mod ground;
+pub mod groups;
 pub mod jms;
 pub mod keeper;
 pub mod log;

@@ -58,8 +58,10 @@ impl World {
             }
             ClientEffect::Deliver(delivery) => {
                 let feed = self.feed_of(connection);
+                let master = (node, &self.nodes[node]);
+                self.checkers.delivered(master, feed, delivery);
                 self.checkers
-                    .delivered((node, &self.nodes[node]), feed, delivery);
+                    .delivered_in_order(master, feed, delivery, self.now_us);
             }
             ClientEffect::Refused { .. }
             | ClientEffect::BrowseEnd { .. }

@@ -105,6 +105,12 @@ fn simulate_history(seed: u64, text: bool) -> Outcome {
     outcome(seed, world, ended)
 }
 
+/// One cluster whose queues have ordered groups.
+pub const ORDERED: Suite = Suite {
+    simulate: |seed, text| run(seed, crate::groups::world(seed, text)),
+    target: "sim-ordered",
+};
+
 fn run(seed: u64, mut world: World) -> Outcome {
     let ended = catch_unwind(AssertUnwindSafe(|| world.run()));
     outcome(seed, world, ended)
@@ -113,6 +119,9 @@ fn run(seed: u64, mut world: World) -> Outcome {
 fn outcome(seed: u64, mut world: World, ended: std::thread::Result<()>) -> Outcome {
     let mut violation = world.checkers.violation().cloned();
     world.figures.parted = world.checkers.has_parted();
+    if let Some(groups) = &world.checkers.groups {
+        world.figures.groups = groups.figures;
+    }
     if let Err(panic) = ended {
         let text = panic
             .downcast_ref::<String>()

@@ -3,30 +3,29 @@
 //! It runs the real `replicamq_node::Node`, as the server does: it gives it events,
 //! carries out its effects, and lets the checkers look after every step.
 
+mod figures;
+
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 
 use replicamq_node::{Config, Effect, Now};
 use replicamq_quorum::{Epoch, Event, Message, NodeId, Position, StoreCondition, VoterSet};
 
-use crate::bridges::BridgeFigures;
 use crate::bridges::gateway::Gateway;
 use crate::calendar;
 use crate::checkers::Checkers;
 use crate::clients::{self, Clients};
 use crate::disk::Disk;
-use crate::jms::JmsFigures;
 use crate::keeper::{Claim, KeeperClient, KeeperService};
 use crate::network::{End, Network, StreamId};
 use crate::node::{Applier, Clock, Node, Process, Writer};
-use crate::plan::{FAULTS, Plan};
+use crate::plan::Plan;
 use crate::random::Random;
-use crate::repair::{Repair, RepairFigures};
-use crate::resize::ResizeFigures;
+use crate::repair::Repair;
 use crate::sites::host::Host;
-use crate::sites::steps::SiteFigures;
 use crate::trace::Trace;
 use crate::traps::Trap;
+pub use figures::Figures;
 
 /// Far more than any run needs.
 pub(crate) const HAPPENINGS_MAX: u64 = 5_000_000;
@@ -193,67 +192,6 @@ pub enum Phase {
     },
     /// It is over.
     Done,
-}
-
-/// Figures of a run.
-#[derive(Debug, Clone, Copy, Default)]
-pub struct Figures {
-    /// Steps of state machines.
-    pub steps: u64,
-    /// Messages whose producers have a receipt.
-    pub sends: u64,
-    /// Messages whose consumers have a receipt.
-    pub consumes: u64,
-    /// Faults, by kind.
-    pub faults: [u64; FAULTS.len()],
-    /// Masters.
-    pub masters: u64,
-    /// Checkpoints installed.
-    pub installs: u64,
-    /// A failover lost what it may, where no replica is waited for.
-    pub parted: bool,
-    /// From the end of the faults to the next acknowledgement.
-    pub served_us: u64,
-    /// From the end of the faults to the same log everywhere.
-    pub recovered_us: u64,
-    /// The longest time from a master's death to the next acknowledgement.
-    pub outage_us_max: u64,
-    /// What bridges did, in a network.
-    pub bridges: BridgeFigures,
-    /// Counts of the changes of size.
-    pub resizes: ResizeFigures,
-    /// Counts of damage and its repair.
-    pub repairs: RepairFigures,
-    /// What two sites did.
-    pub sites: SiteFigures,
-    /// What Java clients did.
-    pub jms: JmsFigures,
-    /// Deleted messages that the history checker has found in history.
-    pub history_checked: u64,
-}
-
-impl Figures {
-    /// Includes the counts and the longest times of another group or run.
-    pub fn add(&mut self, other: &Self) {
-        self.steps += other.steps;
-        self.sends += other.sends;
-        self.consumes += other.consumes;
-        for (sum, count) in self.faults.iter_mut().zip(other.faults) {
-            *sum += count;
-        }
-        self.masters += other.masters;
-        self.installs += other.installs;
-        self.parted |= other.parted;
-        self.served_us = self.served_us.max(other.served_us);
-        self.recovered_us = self.recovered_us.max(other.recovered_us);
-        self.outage_us_max = self.outage_us_max.max(other.outage_us_max);
-        self.bridges += other.bridges;
-        self.resizes += other.resizes;
-        self.repairs += other.repairs;
-        self.sites += other.sites;
-        self.jms += other.jms;
-        self.history_checked += other.history_checked;
-    }
 }
 
 /// A whole cluster.

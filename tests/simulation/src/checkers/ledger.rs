@@ -135,6 +135,8 @@ pub(super) struct Sent {
     pub(super) unit: usize,
     /// It may expire.
     pub(super) is_mortal: bool,
+    /// Its ordered group.
+    pub(super) group: Option<usize>,
     pub(super) copies: [Copy; COPIES],
     /// The entry that stored each copy; a topic's message is stored once.
     pub(super) stored: [Option<Sequence>; COPIES],
@@ -143,7 +145,7 @@ pub(super) struct Sent {
 }
 
 /// The last first delivery to a feed of what a producer sent. Those who select some overtake
-/// others: order is kept among what they select.
+/// others: order is kept among what they select. Ordered groups overtake each other, too.
 #[derive(Debug, Clone)]
 struct Order {
     producer: usize,
@@ -206,6 +208,7 @@ impl Ledger {
             place,
             unit,
             is_mortal: false,
+            group: None,
             copies: Default::default(),
             stored: Default::default(),
             gone: Default::default(),
@@ -431,7 +434,9 @@ impl Ledger {
         let odd = is_odd(message);
         let known = self.order.iter_mut();
         let last = known.into_iter().find(|order| {
-            (order.producer, order.feed) == (producer, feed) && is_odd(order.message) == odd
+            (order.producer, order.feed) == (producer, feed)
+                && is_odd(order.message) == odd
+                && self.sent[order.message].group == sent.group
         });
         match last {
             Some(order) if order.message > message => {

@@ -2,11 +2,12 @@
 //! together, in transactions or not; it gives some back, and sometimes just goes.
 
 use replicamq_core::{
-    Acknowledge, AcknowledgeMode, ClientKind, Command, Delivery, Disposition, Effect, Peer,
-    Receipt, Refusal, Subscribe, SubscriptionId, TransactionId,
+    Acknowledge, AcknowledgeMode, BranchFault, ClientKind, Command, Delivery, Disposition, Effect,
+    Peer, Receipt, Refusal, Subscribe, SubscriptionId, TransactionId,
 };
 
 use super::Work;
+use super::branches::Branches;
 use crate::checkers::ledger::{Feed, Promise, is_odd, number};
 use crate::plan::ClientPlan;
 use crate::random::Random;
@@ -53,6 +54,7 @@ pub struct Consumer {
     is_careful: bool,
     /// Delivered and not settled, in order.
     held: Vec<Delivery>,
+    pub(super) branches: Branches,
 }
 
 impl Consumer {
@@ -94,6 +96,7 @@ impl Consumer {
             is_jms: credit == 10 && mode != AcknowledgeMode::Auto,
             is_careful: random.chance(800_000),
             held: Vec::new(),
+            branches: Branches::new(),
         }
     }
 
@@ -107,7 +110,7 @@ impl Consumer {
 }
 
 impl World {
-    fn consumer(&mut self, client: usize) -> &mut Consumer {
+    pub(super) fn consumer(&mut self, client: usize) -> &mut Consumer {
         match &mut self.clients.list[client].work {
             Work::Consume(consumer) => consumer,
             Work::Produce(_) => panic!("client {client} is a consumer"),
@@ -165,6 +168,7 @@ impl World {
             self.set_alarm(client, away_us);
             return;
         }
+        self.recover_branches(client);
         self.settle(client);
     }
 
@@ -193,10 +197,17 @@ impl World {
                         self.consumed_us = self.now_us;
                     }
                 }
+                Effect::Branches { xids, .. } => self.decide_branches(client, &xids),
                 // The server has yet to learn that the last connection is gone, or heard of it after the next.
                 Effect::Replaced { .. }
                 | Effect::Refused {
-                    refusal: Refusal::ClientIdInUse { .. } | Refusal::DurableInUse { .. },
+                    refusal:
+                        Refusal::ClientIdInUse { .. }
+                        | Refusal::DurableInUse { .. }
+                        | Refusal::Branch {
+                            fault: BranchFault::Unknown,
+                            ..
+                        },
                     ..
                 } => {
                     self.hang_up(client);
@@ -208,7 +219,6 @@ impl World {
                 }
                 Effect::BrowseEnd { .. }
                 | Effect::ReadOnly { .. }
-                | Effect::Branches { .. }
                 | Effect::Load(_)
                 | Effect::Waits { .. }
                 | Effect::Chunk { .. }
@@ -249,6 +259,18 @@ impl World {
             self.settle_in_transaction(client, &held);
             return;
         }
+        if let (Some(groups), feed @ Feed::Queue(_)) =
+            (self.plan.clients.groups, self.consumer(client).feed)
+            && !is_last
+            && !is_jms
+            && mode == AcknowledgeMode::Individual
+            && self.random.chance(groups.branch_ppm)
+        {
+            for delivery in &held {
+                self.prepare_branch(client, feed, delivery);
+            }
+            return;
+        }
         let reject_ppm = match (is_last, self.consumer(client).feed) {
             (false, Feed::Queue(_)) => self.plan.clients.reject_ppm,
             _ => 0,
@@ -275,6 +297,11 @@ impl World {
             };
             let receipt = is_careful.then(|| ledger.promise(promise));
             awaits.extend(receipt);
+            if let (Some(checker), Some(receipt)) = (&mut self.checkers.groups, receipt)
+                && disposition == Disposition::Rejected
+            {
+                checker.rejects(receipt, group, self.now_us);
+            }
             let covers = Covers::of(group, is_jms);
             commands.push(acknowledge(covers, disposition, None, receipt));
         }

@@ -244,10 +244,7 @@ impl World {
                     expires_ms,
                     priority,
                     format: Format::Stomp.into(),
-                    headers: vec![Header {
-                        name: "odd".to_owned(),
-                        value: is_odd(message).to_string(),
-                    }],
+                    headers: self.draw_headers(message),
                     body: Bytes::from(format!("{padding}m{message}")),
                     ..Message::default()
                 },
@@ -261,6 +258,20 @@ impl World {
             is_ended: false,
             at_us: self.now_us,
         })
+    }
+
+    fn draw_headers(&mut self, message: usize) -> Vec<Header> {
+        let header = |name: &str, value| Header {
+            name: name.to_owned(),
+            value,
+        };
+        let mut headers = vec![header("odd", is_odd(message).to_string())];
+        let groups = self.plan.clients.groups;
+        if let Some(group) = groups.and_then(|it| it.draw_group(&mut self.random)) {
+            self.checkers.ledger.set_group(message, group);
+            headers.push(header("JMSXGroupID", format!("g{group}")));
+        }
+        headers
     }
 
     /// Receipts come.
