@@ -101,7 +101,10 @@ impl Broker {
         let feed = &mut self.feeds[key];
         let entry = feed.take(lane, &mut self.memory);
         let entry = entry.expect("a message was ready");
-        if !is_unwanted && (!is_ordered || self.clients.keeps_groups(to)) {
+        if let Some(ordered) = feed.ordered.as_mut().filter(|_| is_unwanted) {
+            ordered.last_consumers.release(group);
+        }
+        if is_ordered && self.clients.keeps_groups(to) || !is_ordered && !is_unwanted {
             feed.groups
                 .assign((group, entry.sequence), to, &mut self.memory);
             let is_unfinished = |it| feed.backlog.is_open(it) && !feed.failed.is_waiting(it);

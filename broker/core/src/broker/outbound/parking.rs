@@ -90,8 +90,7 @@ impl Parking {
             while let Some((_, first)) = cursor.uncommitted.pop_front_if(|it| it.0 <= committed) {
                 cursor.first = cursor.first.min(first);
             }
-            let room = returned_max
-                .saturating_sub(feed.backlog.returned_count() + feed.failed.due_count());
+            let room = returned_max.saturating_sub(feed.returned_count() + feed.failed.due_count());
             if room > 0 && cursor.first != END && has_waited(feed, cursor.first.0, now_ms) {
                 cursor.is_reading = true;
                 loads.last_token += 1;

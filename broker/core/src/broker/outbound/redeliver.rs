@@ -33,9 +33,6 @@ use crate::util::slab::Key;
 /// Waits that end in one tick.
 const ENDED_MAX: usize = 10_000;
 
-/// So many due messages of a feed are read even if memory is short.
-const READY_MIN: usize = 16;
-
 /// A message that a client will reject as a duplicate again is offered after this time, perhaps to another client.
 const DUPLICATE_DELAY_MS: u64 = 5_000;
 
@@ -439,11 +436,7 @@ impl Broker {
     fn read_failed(&mut self, key: Key<Feed>, effects: &mut Vec<Effect>) {
         let token = self.loads.last_token + 1;
         let feed = &mut self.feeds[key];
-        if self.memory.windows >= self.limits.windows_bytes_max
-            && feed.failed.due_count() > 0
-            && feed.views.is_empty()
-            && feed.backlog.returned_count() >= READY_MIN
-        {
+        if feed.failed.due_count() > 0 && feed.has_enough_returned(&self.limits, &self.memory) {
             self.redeliveries.unread.insert(key);
             return;
         }

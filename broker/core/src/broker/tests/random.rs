@@ -16,6 +16,7 @@ use proptest::prelude::*;
 
 use crate::{AcknowledgeMode, Action as Order, Disposition};
 
+mod ordered;
 mod world;
 
 use world::World;

@@ -379,7 +379,7 @@ impl Feed {
     pub(crate) fn has_enough_returned(&self, limits: &Limits, memory: &Memory) -> bool {
         memory.windows >= limits.windows_bytes_max
             && self.views.is_empty()
-            && self.backlog.returned_count() >= RETURNED_MIN
+            && self.returned_count() >= RETURNED_MIN
     }
 
     /// What waits for the owners of its groups is with nobody, and in its place for a while.

@@ -195,6 +195,15 @@ impl Feed {
         self.ordered.as_ref().is_some_and(|it| it.is_at_limit)
     }
 
+    /// The returned messages that consumers can get. Those beyond a stopped cursor must not prevent the reads of
+    /// earlier messages, which have to be finished first.
+    pub(crate) fn returned_count(&self) -> usize {
+        if self.is_at_order_limit() {
+            return self.backlog.returned_below(self.deliverable_below());
+        }
+        self.backlog.returned_count()
+    }
+
     /// Whether a message waits behind an earlier one of its group, and is open for that reason.
     pub(crate) fn is_passed_over(&self, sequence: u64) -> bool {
         let ordered = self.ordered.as_ref();

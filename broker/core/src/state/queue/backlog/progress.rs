@@ -90,6 +90,11 @@ impl Backlog {
         self.returned.len() + self.shadows.len()
     }
 
+    /// Those of them below a sequence.
+    pub(crate) fn returned_below(&self, end: u64) -> usize {
+        self.returned.range(..end).count() + self.shadows.range(..end).count()
+    }
+
     /// The first sequence from `from` on that may not be finished.
     pub(crate) fn first_pending(&self, from: u64) -> Option<u64> {
         let queued = [&self.window, &self.behind]

@@ -40,8 +40,14 @@ impl LastConsumers {
         group: Group,
         delivery: DeliveryId,
     ) {
+        self.release(group);
         self.by_consumer.insert(consumer, (group, delivery));
-        if let Some(previous) = self.by_group.insert(group, consumer) {
+        self.by_group.insert(group, consumer);
+    }
+
+    /// The group goes to another consumer.
+    pub(crate) fn release(&mut self, group: Group) {
+        if let Some(previous) = self.by_group.remove(&group) {
             self.by_consumer.remove(&previous);
         }
     }
