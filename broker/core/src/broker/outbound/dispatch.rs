@@ -45,6 +45,8 @@ pub(in crate::broker) struct Dispatcher {
     /// A finished listing of MQTT sessions, until its send runs again.
     pub(in crate::broker) listed: Option<Box<crate::broker::mqtt::Listing>>,
     pub(super) gathering: Gathering,
+    /// The ordered queues that wait for space in their cache.
+    pub(super) paced: BTreeSet<Key<Feed>>,
     pub(in crate::broker) spreading: super::gather::Spreading,
     /// How many consumers have joined queues with `strict_order_dispatch`.
     pub(in crate::broker) ordered_consumers: i64,

@@ -145,7 +145,8 @@ impl Broker {
             .ordered
             .as_ref()
             .is_some_and(|it| it.releases_by(own_batch));
-        let is_deferred = self.dispatcher.deferred.has(TaskOwner::Feed(key));
+        let is_deferred = self.dispatcher.deferred.has(TaskOwner::Feed(key))
+            || self.dispatcher.paced.contains(&key);
         !is_barred
             && (is_deferred
                 || is_released

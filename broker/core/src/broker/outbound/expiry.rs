@@ -43,6 +43,7 @@ impl Broker {
         self.end_doubts(effects);
         self.end_isolations(effects);
         self.end_spreading(effects);
+        self.resume_paced();
         self.note_listened();
         self.release_on(effects);
         self.admin.imports.expire_uploads(now_ms);

@@ -9,6 +9,7 @@ use crate::broker::{Broker, LoadFor};
 use crate::state::connection::{Clients, Room, Subscription};
 use crate::state::queue::feed::{Feed, Lane};
 use crate::state::queue::groups::{self, Group};
+use crate::state::queue::ordered::PassOver;
 use crate::state::reached;
 use crate::state::transaction::Acknowledged;
 use crate::util::slab::Key;
@@ -60,8 +61,10 @@ impl Broker {
         effects: &mut Vec<Effect>,
     ) -> bool {
         let feed = &mut self.feeds[key];
-        if feed.pass_over(lane, &self.limits, &mut self.memory) {
-            return true;
+        match feed.pass_over(lane, self.now_ms, &self.limits, &mut self.memory) {
+            PassOver::Unneeded => {}
+            PassOver::Done => return true,
+            PassOver::Later => return false,
         }
         if feed.exclusive().is_some() {
             // It gets all groups.
@@ -206,16 +209,22 @@ impl Broker {
     pub(super) fn dispatch_ordered(&mut self, key: Key<Feed>, effects: &mut Vec<Effect>) {
         let committed = self.outbox.committed();
         loop {
-            for head in self.feeds[key].release_heads(committed, self.now_ms, &mut self.memory) {
+            let feed = &mut self.feeds[key];
+            for head in feed.release_heads(committed, self.now_ms, &self.limits, &mut self.memory) {
                 self.put_back(key, head);
             }
             self.dispatch_lanes(key, effects);
             // A blocked group is passed over even while every consumer is busy.
             let (feed, mut has_more) = (&mut self.feeds[key], false);
-            while feed.takes_all() && feed.pass_over(Lane::All, &self.limits, &mut self.memory) {
-                has_more = true;
-                if work::is_step_used_up() {
-                    break;
+            self.dispatcher.paced.remove(&key);
+            while feed.takes_all() && !(has_more && work::is_step_used_up()) {
+                match feed.pass_over(Lane::All, self.now_ms, &self.limits, &mut self.memory) {
+                    PassOver::Unneeded => break,
+                    PassOver::Done => has_more = true,
+                    PassOver::Later => {
+                        self.dispatcher.paced.insert(key);
+                        break;
+                    }
                 }
             }
             if has_more && feed.has_heads_to_release(self.outbox.number()) {
@@ -244,6 +253,13 @@ impl Broker {
         }
         if feed.is_at_order_limit() {
             self.reached.note(reached::ORDERED_MESSAGES, self.now_ms);
+        }
+    }
+
+    /// Lets the ordered queues that wait for space in their cache look again, since their consumers may have stopped.
+    pub(super) fn resume_paced(&mut self) {
+        while let Some(key) = self.dispatcher.paced.pop_first() {
+            self.defer_dispatch(key);
         }
     }
 

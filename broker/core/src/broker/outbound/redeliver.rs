@@ -10,7 +10,7 @@ use replicamq_proto::store::v1::Header;
 use super::dead_letter::Cause;
 use super::parking::{self, Parking};
 use crate::api::command::Disposition;
-use crate::api::effect::{Delivery, Effect, LoadRequest};
+use crate::api::effect::{Delivery, Effect};
 use crate::api::ids::DeliveryId;
 use crate::api::jms::KEEP_PRODUCER_ID;
 use crate::broker::boot::Failures;
@@ -434,7 +434,7 @@ impl Broker {
     }
 
     fn read_failed(&mut self, key: Key<Feed>, effects: &mut Vec<Effect>) {
-        let token = self.loads.last_token + 1;
+        let token = self.loads.next_token();
         let feed = &mut self.feeds[key];
         if feed.failed.due_count() > 0 && feed.has_enough_returned(&self.limits, &self.memory) {
             self.redeliveries.unread.insert(key);
@@ -443,15 +443,7 @@ impl Broker {
         let Some(page) = feed.failed.page(token, &self.limits, &mut self.memory) else {
             return;
         };
-        self.loads.last_token = token;
-        self.loads.pending.insert(token, LoadFor::Failed(key));
-        effects.push(Effect::Load(LoadRequest {
-            token,
-            from: feed.log.key_bytes(page.from),
-            to: feed.log.key_bytes(page.to),
-            pairs_max: page.messages_max,
-            bytes_max: page.bytes_max,
-        }));
+        effects.push(self.loads.begin(LoadFor::Failed(key), feed.log, &page));
     }
 
     pub(in crate::broker) fn failed_loaded(

@@ -120,3 +120,28 @@ fn a_purge_removes_the_waiting_messages_and_the_group_stays_blocked() {
     assert_eq!(drain(&mut harness), ["a0", "a0", "a1"]);
     assert_eq!(harness.broker.memory.ordered, 0);
 }
+
+#[test]
+fn a_backlog_is_not_read_far_ahead_of_busy_consumers_unless_they_stop() {
+    let mut harness = harness(10_000);
+    for _ in 0..200 {
+        for group in ["a", "b", "c", "d", "e"] {
+            send(&mut harness, (QUEUE, group), 1, 0);
+        }
+    }
+    send(&mut harness, (QUEUE, "last"), 1, 0);
+    harness.subscribe_with(B, 1, QUEUE, |subscribe| subscribe.credit = 10);
+    for _ in 0..100 {
+        harness.load_one();
+        for delivery in harness.delivered() {
+            harness.accept(&delivery);
+        }
+        while harness.seal() || harness.commit_one() {}
+        assert!(harness.broker.memory.ordered < 100);
+    }
+    assert!(harness.depth("q") < 700);
+    harness.run();
+    harness.tick(1_200);
+    harness.run();
+    assert!(harness.bodies().contains(&"last0".to_owned()));
+}

@@ -70,6 +70,17 @@ impl Read {
     }
 }
 
+/// The result of [`Feed::pass_over`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PassOver {
+    /// The message is a head, or has no group.
+    Unneeded,
+    Done,
+    /// The lane waits for space in the cache, which busy consumers are about to free. Going on would read every
+    /// message of a backlog twice.
+    Later,
+}
+
 /// The passed-over messages that a read has found to be no longer waiting. They are still open in the backlog.
 #[derive(Debug, Default)]
 pub(crate) struct Found {
@@ -277,21 +288,31 @@ impl Feed {
         }
     }
 
-    /// Takes out the next message of a lane if an earlier one of its group is unfinished. Returns whether it did.
-    pub(crate) fn pass_over(&mut self, lane: Lane, limits: &Limits, memory: &mut Memory) -> bool {
+    /// Takes out the next message of a lane if an earlier one of its group is unfinished.
+    pub(crate) fn pass_over(
+        &mut self,
+        lane: Lane,
+        now_ms: u64,
+        limits: &Limits,
+        memory: &mut Memory,
+    ) -> PassOver {
         let (Some(ordered), Some(next)) = (&self.ordered, self.ready(lane)) else {
-            return false;
+            return PassOver::Unneeded;
         };
         let waits = |group: &Group| !ordered.index.is_head(*group, next.sequence);
         let Some(group) = group(&next.message).filter(waits) else {
-            return false;
+            return PassOver::Unneeded;
         };
+        let is_near = ordered.index.is_near_head(group, next.sequence);
+        if is_near && self.views.is_empty() && ordered.passed.will_have_room(now_ms, limits, memory)
+        {
+            return PassOver::Later;
+        }
         work::charge(MESSAGE_WORK);
         let entry = self.take(lane, memory).expect("it was ready");
         let ordered = self.ordered.as_mut().expect("it was just seen");
-        let is_near = ordered.index.is_near_head(group, entry.sequence);
         ordered.passed.insert(entry, is_near, limits, memory);
-        true
+        PassOver::Done
     }
 
     /// A message has left the queue. Its successor is released when that is committed.
@@ -304,10 +325,10 @@ impl Feed {
         let (Some(ordered), Some(group)) = (&mut self.ordered, group(message)) else {
             return;
         };
-        // If it is not indexed yet, no read will show it, but its successors have to wait for the commit.
-        ordered
-            .index
-            .insert(group, sequence, message.broker_in_ms, memory);
+        if sequence >= ordered.index.cursor() {
+            // No read will show it, but its successors have to wait for the commit.
+            (ordered.index).insert(group, sequence, message.broker_in_ms, memory);
+        }
         let batch = (held == Held::Stored).then(|| outbox.number());
         let successor = ordered.index.finish(group, sequence, batch);
         if let Some(successor) = successor {
@@ -325,6 +346,7 @@ impl Feed {
         &mut self,
         committed: u64,
         now_ms: u64,
+        limits: &Limits,
         memory: &mut Memory,
     ) -> Vec<Entry> {
         let mut heads = Vec::new();
@@ -336,8 +358,8 @@ impl Feed {
         }
         while !work::is_step_used_up() && ordered.index.has_finished(committed) {
             work::charge(MESSAGE_WORK);
-            if let Some((group, head)) = ordered.index.remove_finished(now_ms, memory) {
-                heads.extend(ordered.passed.release(head, group, memory));
+            if let Some(head) = ordered.index.remove_finished(now_ms, memory) {
+                heads.extend(ordered.passed.release(head, now_ms, limits, memory));
             }
         }
         heads

@@ -179,8 +179,9 @@ impl Index {
     }
 
     pub(super) fn is_near_head(&self, group: Group, sequence: u64) -> bool {
-        let mut before = self.messages.range((group, 0)..(group, sequence));
-        before.nth(NEAR_HEAD).is_none()
+        let before = || self.messages.range((group, 0)..(group, sequence));
+        let is_short = |it: &WaitingGroup| it.messages <= NEAR_HEAD as u64;
+        self.waiting.get(&group).is_none_or(is_short) || before().nth(NEAR_HEAD).is_none()
     }
 
     /// Notes that a message is finished when `batch` is committed, or at once. If it is a head, returns its successor.

@@ -22,6 +22,10 @@ const SPAN_BYTES: usize = 128 << 10;
 /// While the cache is full, a read covers only needed messages that are at most this far apart.
 const HOLE_MAX: u64 = 8;
 
+/// The cache is busy while each such period frees this fraction of its limit.
+const BUSY_PERIOD_MS: u64 = 100;
+const BUSY_DIVISOR: usize = 20;
+
 /// After a search for expired messages, the next waits a millisecond for this many messages.
 const MESSAGES_PER_REST_MS: u64 = 100;
 
@@ -32,6 +36,7 @@ pub(super) struct Passed {
     kept: BTreeMap<u64, Entry>,
     cached_messages: usize,
     cached_bytes: usize,
+    turnover: Turnover,
     /// Those that have to be read, because they are heads or about to be.
     needed: BTreeMap<u64, Group>,
     /// A needed message may have no read under way.
@@ -43,6 +48,38 @@ pub(super) struct Passed {
     stored_expiry_ms: u64,
     sweep: Option<Sweep>,
     next_sweep_ms: u64,
+}
+
+/// Counts the releases that have freed space in the cache.
+#[derive(Debug, Default)]
+struct Turnover {
+    period: u64,
+    current: usize,
+    previous: usize,
+}
+
+impl Turnover {
+    fn count(&mut self, now_ms: u64) {
+        let period = now_ms / BUSY_PERIOD_MS;
+        if period != self.period {
+            self.previous = if period == self.period + 1 {
+                self.current
+            } else {
+                0
+            };
+            (self.period, self.current) = (period, 0);
+        }
+        self.current += 1;
+    }
+
+    /// The higher count of this period and the previous one.
+    fn recent(&self, now_ms: u64) -> usize {
+        match (now_ms / BUSY_PERIOD_MS).checked_sub(self.period) {
+            Some(0) => self.current.max(self.previous),
+            Some(1) => self.current,
+            Some(_) | None => 0,
+        }
+    }
 }
 
 /// A search for expired messages among those that are only in the store.
@@ -61,6 +98,7 @@ impl Default for Passed {
             kept: BTreeMap::new(),
             cached_messages: 0,
             cached_bytes: 0,
+            turnover: Turnover::default(),
             needed: BTreeMap::new(),
             has_unrequested: false,
             reads: BTreeMap::new(),
@@ -98,6 +136,12 @@ impl Passed {
         self.cached_messages < limits.window_messages_max / divisor
             && self.cached_bytes < limits.window_bytes_max / divisor
             && memory.windows < limits.windows_bytes_max / 2
+    }
+
+    /// Whether the cache is full, and consumers are emptying it quickly.
+    pub(super) fn will_have_room(&self, now_ms: u64, limits: &Limits, memory: &Memory) -> bool {
+        !self.is_cache_below(1, limits, memory)
+            && self.turnover.recent(now_ms) > limits.window_messages_max / BUSY_DIVISOR
     }
 
     /// Adds a message, or takes one again that was only in the store.
@@ -151,13 +195,16 @@ impl Passed {
     /// Takes out a message that has become a head. If only the store has it, it is read instead.
     pub(super) fn release(
         &mut self,
-        head: u64,
-        group: Group,
+        (group, head): (Group, u64),
+        now_ms: u64,
+        limits: &Limits,
         memory: &mut Memory,
     ) -> Option<Entry> {
         let entry = self.take_kept(head, memory);
         if entry.is_none() {
             self.fetch(head, group);
+        } else if self.is_cache_below(1, limits, memory) {
+            self.turnover.count(now_ms);
         }
         entry
     }
