@@ -63,7 +63,7 @@ pub enum Action {
     },
 }
 
-/// What happens to a message that holds up its group.
+/// An operator's action on a message that holds up its group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Unblocking {
     /// Its redelivery delay ends.

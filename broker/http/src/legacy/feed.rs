@@ -77,7 +77,7 @@ impl FeedReader {
     }
 }
 
-/// What a client reports about the messages of a response.
+/// A client's report about the messages of a response.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Outcome {
     Ack,

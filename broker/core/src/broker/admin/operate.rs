@@ -315,7 +315,7 @@ impl Broker {
 
     fn serve_after_page(&mut self, key: Key<Feed>, effects: &mut Vec<Effect>) {
         self.fit_history(key);
-        // What was ready may be gone, and more is to be read.
+        // The operation may have removed ready messages, so the views have to read on.
         self.feeds[key].views.stir_all();
         self.dispatch(key, effects);
     }

@@ -78,7 +78,7 @@ impl Broker {
             |owner: &Key<Subscription>| self.clients.subscriptions[*owner].wants(&next.message);
         let is_unwanted = owner.is_some_and(|owner| !wants(&owner));
         let owner = owner.filter(wants);
-        // What comes before it for its owner may be yet to be read.
+        // The owner's own lane may not have read the earlier messages yet.
         let is_early = owner.is_some_and(|owner| {
             let own = self.clients.subscriptions[owner].lane;
             !is_ordered && own != lane && !feed.has_passed(own, next)
@@ -157,7 +157,7 @@ impl Broker {
         best.1
     }
 
-    /// What others met before the owners of its groups did may be for those now.
+    /// Delivers the messages that another lane reached before their owner's lane did.
     pub(super) fn hand_out_early(&mut self, key: Key<Feed>, effects: &mut Vec<Effect>) -> bool {
         let mut is_any = false;
         let Some(groups) = self.feeds[key].groups.used() else {
@@ -169,8 +169,7 @@ impl Broker {
         is_any
     }
 
-    /// Hands a consumer what waits for it as the owner of a group, up to what it has yet to be
-    /// offered itself. False if that is nothing.
+    /// Delivers the messages that are held for the owner of their groups. Returns false if it can take none.
     pub(super) fn hand_out_held(
         &mut self,
         key: Key<Feed>,

@@ -48,7 +48,7 @@ fn prefetch_all(harness: &mut Harness) {
     harness.run();
 }
 
-fn drain(harness: &mut Harness) -> Vec<String> {
+pub(super) fn drain(harness: &mut Harness) -> Vec<String> {
     let mut bodies = Vec::new();
     while let Some(delivery) = harness.deliveries.pop_front() {
         bodies.push(body(&delivery));

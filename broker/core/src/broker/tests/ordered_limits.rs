@@ -1,5 +1,6 @@
 //! Ordered groups that are larger than memory: what they cost, and what happens at the limit.
 
+use super::bounds::drain;
 use super::harness::*;
 use super::operate::operation;
 use crate::{Action, ConnectionId, GroupDispatch, Limits, Settings};
@@ -33,17 +34,6 @@ fn send(harness: &mut Harness, (to, group): (&str, &str), count: usize, expires_
 fn subscribe(harness: &mut Harness, connection: ConnectionId, to: &str) {
     harness.subscribe_with(connection, 1, to, |subscribe| subscribe.credit = 10);
     harness.run();
-}
-
-/// Acknowledges deliveries until none follows, and returns their bodies.
-fn drain(harness: &mut Harness) -> Vec<String> {
-    let mut bodies = Vec::new();
-    while let Some(delivery) = harness.deliveries.pop_front() {
-        bodies.push(body(&delivery));
-        harness.accept(&delivery);
-        harness.run();
-    }
-    bodies
 }
 
 fn numbered(group: &str, count: usize) -> Vec<String> {

@@ -57,7 +57,7 @@ impl Subscription {
         let (first, last) = (first.min(last), first.max(last));
         let is_copied = matches!(self.source, Source::Topic(_));
         if is_batch && is_copied && acknowledge.transaction.is_none() {
-            // What its listener failed at before this batch its client has dropped without a word.
+            // The client has silently dropped the earlier messages on which its listener failed.
             return Ok(DeliveryId(0)..=last);
         }
         Ok(first..=last)

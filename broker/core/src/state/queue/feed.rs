@@ -382,7 +382,7 @@ impl Feed {
             && self.returned_count() >= RETURNED_MIN
     }
 
-    /// What waits for the owners of its groups is with nobody, and in its place for a while.
+    /// Returns the messages that are held for the owners of their groups to the backlog.
     pub(crate) fn recall_held(&mut self, memory: &mut Memory) {
         for (_, entry) in self.groups.take_all(memory) {
             self.give_back(entry, memory);

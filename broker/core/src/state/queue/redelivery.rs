@@ -26,7 +26,7 @@ const PARKED_WORDS_FACTOR: usize = 25;
 /// How often a message was delivered, and how often given back on purpose.
 pub(crate) type Counts = (u32, u32);
 
-/// What decides the delay of a returned message.
+/// The source of a returned message's delay.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Wait {
     Policy,

@@ -149,7 +149,7 @@ impl Session {
         Ok(found)
     }
 
-    /// What a NACK does with the message. RabbitMQ's header says whether it is redelivered, and a delay implies that.
+    /// The disposition of a NACK. RabbitMQ's header says whether it is redelivered, and a delay implies that.
     fn rejection(&self, frame: &Frame) -> Result<Disposition, Fault> {
         let delay = frame.header(DELAY);
         let delay_ms = milliseconds(DELAY, delay)

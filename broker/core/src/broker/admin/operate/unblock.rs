@@ -33,7 +33,7 @@ const PREPARED: &str = "a prepared XA transaction has the message: let its trans
 const IN_TRANSIT: &str =
     "the message is being committed or forwarded: try again, or see `replicamq network list`";
 
-/// What a page of the store led to.
+/// The result of processing one page of the store.
 enum Outcome {
     Step(Progress),
     /// The message is parked, so its counts must be found first.
