@@ -93,6 +93,15 @@ pub struct Progress {
 }
 
 impl Progress {
+    /// The progress of a last step that has changed `done` messages.
+    pub(crate) fn complete(done: u64) -> Self {
+        Self {
+            done,
+            is_done: true,
+            ..Self::default()
+        }
+    }
+
     /// The progress of a step that has looked at the messages below `end`, and changed none yet.
     pub(crate) fn before(end: u64, operation: &Operation) -> Self {
         Self {

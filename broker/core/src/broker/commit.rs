@@ -184,7 +184,7 @@ impl Broker {
             Some(LoadFor::Failed(key)) => self.failed_loaded(key, (pairs, more), effects),
             Some(LoadFor::Parked(key)) => self.parked_loaded(key, (pairs, more), effects),
             Some(LoadFor::Ordered(key)) => {
-                self.ordered_loaded((token, key), (pairs, more), effects)
+                self.ordered_loaded((token, key), (pairs, more), effects);
             }
             Some(LoadFor::Sweep(key)) => {
                 self.sweep_loaded(token, key, (pairs, more));

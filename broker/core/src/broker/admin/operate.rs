@@ -99,11 +99,7 @@ impl Broker {
         if let Action::EndDurable { client_id } = &operation.action {
             let done = self.end_durable((client_id, &operation.queue), operation.dry_run)?;
             return Ok(Operating {
-                next: self.done(Progress {
-                    done,
-                    is_done: true,
-                    ..Progress::default()
-                }),
+                next: self.done(Progress::complete(done)),
                 operation,
                 feed: None,
                 token,
@@ -124,19 +120,12 @@ impl Broker {
         }
         operation.from = operation.from.min(operation.to);
         let next = match operation.action {
-            Action::Pause | Action::Resume if operation.dry_run => self.done(Progress {
-                is_done: true,
-                ..Progress::default()
-            }),
+            Action::Pause | Action::Resume if operation.dry_run => self.done(Progress::complete(0)),
             Action::Pause => self.pause(feed, true, effects),
             Action::Resume => self.pause(feed, false, effects),
             Action::Forget => {
                 let done = self.delete_queue(feed, operation.dry_run)?;
-                self.done(Progress {
-                    done,
-                    is_done: true,
-                    ..Progress::default()
-                })
+                self.done(Progress::complete(done))
             }
             Action::Delete if self.may_purge(feed, &operation) => {
                 let progress = self.purge(feed);
@@ -278,10 +267,7 @@ impl Broker {
             return;
         };
         let mut operating = self.admin.operations.remove(at);
-        let mut progress = Progress {
-            is_done: true,
-            ..Progress::default()
-        };
+        let mut progress = Progress::complete(0);
         if let Some(key) = operating.feed.filter(|key| self.feeds.get(*key).is_some()) {
             if let Action::Unblock { .. } = operating.operation.action {
                 return Unblock::new(self, key).loaded(operating, (token, pairs, more), effects);
@@ -490,10 +476,7 @@ impl Broker {
         if !is_paused {
             self.serve_all(key, effects);
         }
-        self.done(Progress {
-            is_done: true,
-            ..Progress::default()
-        })
+        self.done(Progress::complete(0))
     }
 
     fn may_purge(&self, key: Key<Feed>, operation: &Operation) -> bool {

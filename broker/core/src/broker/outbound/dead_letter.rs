@@ -102,14 +102,14 @@ impl Broker {
             && (entry.failures <= redeliveries_max
                 || self.redelivers_without_limit(subscription, &policy));
         let is_at_rest = self.is_at_rest(source, &entry.message);
-        let wait = match disposition {
-            Disposition::RejectedUntil(time) => Wait::Chosen(time),
-            Disposition::Poisoned if is_at_rest => {
-                // JMS clients refuse by themselves what they had too often, and would do so without end.
-                (entry.deliveries, entry.failures) = (1, 0);
-                Wait::Rest
-            }
-            _ => Wait::Policy,
+        let wait = if let Disposition::RejectedUntil(time) = disposition {
+            Wait::Chosen(time)
+        } else if is_at_rest && is_poisoned {
+            // JMS clients refuse by themselves what they had too often, and would do so without end.
+            (entry.deliveries, entry.failures) = (1, 0);
+            Wait::Rest
+        } else {
+            Wait::Policy
         };
         // One acknowledgement may refuse more than a batch holds: the rest is refused again.
         if may_come_again || is_at_rest || self.is_batch_full() {

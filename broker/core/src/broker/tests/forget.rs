@@ -213,7 +213,10 @@ fn copies_may_outlive_their_topic() {
                 assert_eq!((again.len(), names(&harness).len()), (0, 0));
             }
             Disposition::Poisoned => assert_eq!(harness.depth("ActiveMQ.DLQ"), 2),
-            _ => assert_eq!(again, ["2"], "for who is still there"),
+            Disposition::Rejected
+            | Disposition::Released
+            | Disposition::RejectedUntil(_)
+            | Disposition::ReleasedUntil(_) => assert_eq!(again, ["2"], "for who is still there"),
         }
     }
 }

@@ -184,7 +184,7 @@ fn a_free_message_waits_for_a_consumer_that_can_take_it() {
     harness.unsubscribe(B, 1);
     assert_eq!(reason(&mut harness), WaitReason::NoConsumer);
     harness.subscribe_with(C, 1, "q", |it| {
-        it.selector = Some("color = 'red'".to_owned())
+        it.selector = Some("color = 'red'".to_owned());
     });
     assert_eq!(reason(&mut harness), WaitReason::NotSelected);
     harness.subscribe_with(A, 1, "q", |it| it.credit = 0);

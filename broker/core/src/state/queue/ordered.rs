@@ -284,7 +284,14 @@ impl Feed {
             && ordered.index.read(range, loaded, limits, memory)
         {
             work::charge(MESSAGE_WORK * loaded.len() as u64);
-            self.views.used().into_iter().for_each(|it| it.stir_all());
+            self.stir_views();
+        }
+    }
+
+    /// The cursor has advanced, which may let any view deliver.
+    fn stir_views(&mut self) {
+        if let Some(views) = self.views.used() {
+            views.stir_all();
         }
     }
 
@@ -353,14 +360,15 @@ impl Feed {
         let Some(ordered) = &mut self.ordered else {
             return heads;
         };
-        if ordered.index.resume(committed) {
-            self.views.used().into_iter().for_each(|it| it.stir_all());
-        }
+        let resumes = ordered.index.resume(committed);
         while !work::is_step_used_up() && ordered.index.has_finished(committed) {
             work::charge(MESSAGE_WORK);
             if let Some(head) = ordered.index.remove_finished(now_ms, memory) {
                 heads.extend(ordered.passed.release(head, now_ms, limits, memory));
             }
+        }
+        if resumes {
+            self.stir_views();
         }
         heads
     }
