@@ -206,6 +206,30 @@ def test_the_broker_accepts_its_configuration(variant, tmp_path, environment, ot
     assert ("shop" in users) == ("activemq" in VARIANTS[variant])
 
 
+@pytest.mark.parametrize(
+    "setting",
+    [
+        'admin_groups = "ops"',
+        "admin_groups='ops' # not \"replicamq-admins\"",
+        '"admin_groups" = """\nops"""',
+        "admin_groups = '''ops, replicamq-admins'''",
+        'admin_groups = [\n  "ops",\n]',
+    ],
+)
+def test_the_charts_users_keep_their_roles_in_every_form_of_a_setting(tmp_path, setting):
+    given = {"chart/users": "", "chart/tables.toml": "", "definitions/definitions.toml": f"{setting}\n"}
+    for name, text in given.items():
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(text)
+    script = (CHART / "files/configure.sh").read_text().replace("/run/replicamq", str(tmp_path))
+    subprocess.run(["bash", "-c", script], cwd=tmp_path, check=True)
+    written = tomllib.loads((tmp_path / "definitions.toml").read_text())
+    admins = written["admin_groups"]
+    names = admins.split(",") if isinstance(admins, str) else admins
+    assert {name.strip() for name in names} == {"ops", "replicamq-admins"}
+    assert written["monitor_groups"] == ["replicamq-monitors"]
+
+
 @pytest.mark.parametrize("variant", ["default", "existing", "everything"])
 def test_haproxy_accepts_its_configuration(variant, tmp_path):
     file = tmp_path / "haproxy.cfg"

@@ -16,16 +16,14 @@ convert_activemq() {
     awk -v RS= -v ORS='\n\n' '!/^\[\[console_user\]\]\nname = "admin"\n/' definitions.toml | sed '/^require_login = /d' >given.toml
 }
 
-is_set() {
-    grep -Eq "^\s*$1\s*=" given.toml
-}
-
-# Adds the group $2 to the list $1, or prints that setting if the given definitions lack it.
+# Adds the group $2 to the setting $1, or prints that setting if the given definitions lack it. Its value is an array or
+# a comma-separated string in any of TOML's four kinds of quotes. A repeated group does no harm.
 grant_role() {
-    if ! is_set "$1"; then
+    local key="^\s*[\"']?$1[\"']?\s*=\s*"
+    if grep -Eq "$key" given.toml; then
+        sed -Ei -e "s/$key\[/&\"$2\", /" -e "s/$key(\"\"\"|'''|\"|')/&$2,/" given.toml
+    else
         echo "$1 = [\"$2\"]"
-    elif ! grep -Eq "^\s*$1\s*=.*\"$2\"" given.toml; then
-        sed -Ei "s/^\s*$1\s*=\s*\[/&\"$2\", /" given.toml
     fi
 }
 
@@ -57,7 +55,7 @@ cat settings.toml "$chart/tables.toml" >node.toml
     echo
     chart_users
     # Without rules everything is allowed, and a first rule would deny the rest.
-    if grep -Eq '^\s*\[\[\s*permission\s*\]\]' given.toml; then
+    if grep -Eq "^\s*\[\[\s*[\"']?permission[\"']?\s*\]\]" given.toml; then
         printf '[[permission]]\nqueue = "helm-test.>"\n'
         printf '%s = ["helm-test"]\n' read write admin
     fi
