@@ -157,9 +157,12 @@ groups:
           description: "The audit log names the users and their addresses."
 
       - alert: ReplicaMQMessagesDiscarded
+        # `increase` misses what a process has discarded before its first scrape.
         expr: >-
-          sum by (job, reason) (increase(
-          replicamq_discarded_total{reason=~"expired|rejected|slow_subscriber|temporary_gone|producer_gone|refused|failover"}[10m])) > 0
+          sum by (job, reason) (
+          increase(replicamq_discarded_total{reason=~"expired|rejected|slow_subscriber|temporary_gone|producer_gone|refused|failover|too_large"}[10m]) > 0
+          or replicamq_discarded_total{reason=~"expired|rejected|slow_subscriber|temporary_gone|producer_gone|refused|failover|too_large"} > 0
+          and on (job, instance) time() - replicamq_start_time_seconds < 600)
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} discards messages ({{ $labels.reason }})."

@@ -282,6 +282,21 @@ tests:
               summary: "replicamq discards messages (rejected)."
               description: "The master's log names the destination, and docs/monitoring.md explains the reason."
 
+  # A broker restarts at 20 minutes, and has discarded messages by its first scrape.
+  - interval: 1m
+    input_series:
+      - {series: 'replicamq_discarded_total{job="replicamq", instance="a", reason="failover"}', values: _x20 140x20}
+      - {series: 'replicamq_start_time_seconds{job="replicamq", instance="a"}', values: _x20 1190x20}
+    alert_rule_test:
+      - alertname: ReplicaMQMessagesDiscarded
+        eval_time: 22m
+        exp_alerts:
+          - exp_labels: {job: replicamq, reason: failover, severity: warning}
+            exp_annotations:
+              summary: "replicamq discards messages (failover)."
+              description: "The master's log names the destination, and docs/monitoring.md explains the reason."
+      - {alertname: ReplicaMQMessagesDiscarded, eval_time: 31m}
+
   - interval: 1m
     input_series:
       - {series: 'replicamq_commit_duration_seconds_bucket{job="replicamq", instance="a", le="0.1"}', values: 0+100x9 900x20}

@@ -49,6 +49,15 @@ def test_a_cluster_of_slow_disks_serves_and_elects(cluster, milliseconds):
         assert client.bodies(2) == [b"a", b"b"]
 
 
+def test_a_replica_has_the_discard_counters_that_it_would_increase_as_master(new_cluster):
+    cluster = new_cluster().start()
+    with closing(Client(cluster.serving().stomp)) as client:
+        client.send("/topic/unheard", "x")
+    assert metric(cluster.serving(), 'discarded_total{reason="no_subscriber"}') == 1
+    text = cluster.replica().get("/metrics").text
+    assert all(f'replicamq_discarded_total{{reason="{it}"}} 0\n' in text for it in ("failover", "no_subscriber"))
+
+
 def test_handovers_avoid_a_wrong_clock_and_a_repeating_job_survives_it(new_cluster):
     cluster = new_cluster().start()
     ahead = cluster.replica().configure(weight=9)

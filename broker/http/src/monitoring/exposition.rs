@@ -16,10 +16,11 @@ use prometheus_client::metrics::MetricType::{self, Counter, Gauge};
 use prometheus_client::registry::Registry;
 use replicamq::host::{HistogramSnapshot, NodeMetrics};
 use replicamq_config::{MemberRole, ReportedStore, ZooKeeperState};
+use replicamq_core::DiscardReason;
 use replicamq_panics::Scope;
 use replicamq_proto::admin::v1::{
-    BrokerTotals, DestinationStatus, DurableStatus, GroupWaits, MemberStatus, NetworkStatus,
-    StatusResponse,
+    BrokerTotals, DestinationStatus, DiscardCount, DurableStatus, GroupWaits, MemberStatus,
+    NetworkStatus, StatusResponse,
 };
 
 use crate::store;
@@ -216,6 +217,7 @@ impl Collector for Scrape {
             return Ok(());
         };
         out.node(status)?;
+        out.discarded(node.totals.as_ref().map_or(&[], |_| &status.discarded))?;
         if let Some(totals) = &node.totals {
             out.master(status, totals)?;
         } else if node.health.is_leader {
@@ -396,6 +398,20 @@ impl Writer<'_> {
         Ok(())
     }
 
+    /// Every node has these series, so that a new master's first discards are an increase from 0.
+    fn discarded(&mut self, counts: &[DiscardCount]) -> fmt::Result {
+        let reasons = DiscardReason::ALL.iter().filter(|it| it.is_discard());
+        let series = reasons.map(|reason| {
+            let found = counts.iter().find(|it| it.reason == reason.name());
+            (
+                [("reason", reason.name())],
+                Count(found.map_or(0, |it| it.count)),
+            )
+        });
+        let help = "Messages that were neither acknowledged nor moved to a dead-letter queue.";
+        self.family(("discarded", Counter, help), series)
+    }
+
     fn master(&mut self, status: &StatusResponse, totals: &BrokerTotals) -> fmt::Result {
         self.members(status)?;
         self.durables(&status.durables)?;
@@ -407,10 +423,6 @@ impl Writer<'_> {
         let help = "Times that a limit refused or slowed something.";
         self.family(("limits_reached", Counter, help), reached)?;
         self.network(status.network.as_ref().unwrap_or(&NetworkStatus::default()))?;
-        let discarded = status.discarded.iter();
-        let discarded = discarded.map(|one| ([("reason", &*one.reason)], Count(one.count)));
-        let help = "Messages that were neither acknowledged nor moved to a dead-letter queue.";
-        self.family(("discarded", Counter, help), discarded)?;
         let removed = status.removed.iter();
         let removed = removed.map(|one| ([("reason", &*one.reason)], Count(one.count)));
         let help = "Messages that left a queue or subscription, or were not stored.";
