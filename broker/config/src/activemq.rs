@@ -36,6 +36,7 @@ pub(crate) use self::document::FILE_BYTES_MAX;
 pub(crate) use self::load::{Purpose, is_xml, read};
 pub use self::load::{configuration_path, convert};
 use self::output::Output;
+pub(crate) use self::properties::java_options;
 use self::render::Rendered;
 pub(crate) use self::render::UNCONVERTED;
 use self::report::{Effect, Entry, Outcome};
@@ -173,6 +174,7 @@ fn convert_bytes(bytes: &[u8], path: &Path, context: &Context) -> Result<Convers
 
 fn translate(document: &Document, broker: &Element, out: &mut Output) {
     broker::attributes(broker, out);
+    broker::time_zone(document, broker, out);
     connectors::translate(document, broker, out);
     persistence::translate(document, broker, out);
     networks::translate(document, broker, out);

@@ -49,6 +49,7 @@ mod site;
 mod sql;
 mod store;
 mod text;
+mod time_zone;
 mod tls_version;
 #[cfg(test)]
 mod typed_test;
@@ -113,6 +114,7 @@ pub use text::{
     decode_properties, decode_text, has_utf16_bom, is_quoted, parse_properties, read_bytes,
     read_text, read_text_with_bom, split_option, text_lines, trim_text, utf8_or_latin1,
 };
+pub use time_zone::{LocalZone, known_time_zones};
 pub use tls_version::TlsVersion;
 pub use url_password::hide_url_passwords;
 pub use user_table::{ListedPassword, ListedUser};

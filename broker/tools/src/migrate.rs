@@ -16,6 +16,7 @@ mod run;
 mod scheduler;
 mod sweep;
 mod target;
+mod time_zone;
 mod tracking;
 
 use std::path::PathBuf;

@@ -351,3 +351,13 @@ pub(super) fn unused_beans(document: &Document, out: &mut Output) {
         }
     }
 }
+
+/// No key carries the zone, so a broker that starts from the converted file would lose it.
+pub(super) fn time_zone(document: &Document, broker: &Element, out: &mut Output) {
+    if let Some(name) = document.system_property(crate::time_zone::PROPERTY) {
+        let text = format!(
+            "cron schedules follow user.timezone only while it is in ACTIVEMQ_OPTS; start the broker with TZ={name} otherwise"
+        );
+        out.warning(broker, &text);
+    }
+}

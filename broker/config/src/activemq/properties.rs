@@ -55,21 +55,26 @@ pub(super) struct Substituted {
     lookups: usize,
 }
 
+/// The system properties that ActiveMQ's start script would pass to Java.
+pub(crate) fn java_options(variables: Variables) -> BTreeMap<String, String> {
+    let options = JAVA_OPTIONS.map(|name| variables(name).unwrap_or_default());
+    let words = options.iter().flat_map(|it| it.split_whitespace());
+    let properties = words.filter_map(|word| {
+        let (name, value) = word.strip_prefix("-D")?.split_once('=')?;
+        Some((name.to_owned(), value.trim_matches(['"', '\'']).to_owned()))
+    });
+    properties.collect()
+}
+
 impl Properties {
     /// `file` is the absolute path of the main XML file.
     pub(super) fn new(context: &Context, file: &Path) -> Self {
         let variables = context.variables;
-        let options = JAVA_OPTIONS.map(|name| variables(name).unwrap_or_default());
-        let words = options.iter().flat_map(|it| it.split_whitespace());
-        let system = words.filter_map(|word| {
-            let (name, value) = word.strip_prefix("-D")?.split_once('=')?;
-            Some((name.to_owned(), value.trim_matches(['"', '\'']).to_owned()))
-        });
         let mut properties = Self {
             given: context.options.property.iter().cloned().collect(),
             scopes: vec![Scope::default()],
             decryptor: None,
-            system: system.collect(),
+            system: java_options(variables),
             prefers_system: false,
             used_default: Cell::new(false),
             variables,

@@ -18,6 +18,8 @@ const MINUTE_MS: u64 = 60_000;
 /// The 29th of February is away from the next by eight years at the most.
 const DAYS_MAX: u64 = 8 * 366;
 
+const ALL_WEEKDAYS: u64 = 0b111_1111;
+
 /// What may stand in a field.
 struct Field {
     first: u32,
@@ -77,7 +79,7 @@ pub struct Cron {
     days: u64,
     months: u64,
     weekdays: u64,
-    /// Where both kinds of days are named, either will do.
+    /// Both day fields leave out some of their values, and a date that matches either is due.
     either_day: bool,
     dialect: Compatibility,
     /// `None` is UTC.
@@ -91,7 +93,21 @@ impl Cron {
     }
 
     /// The same in a dialect and a time zone.
-    pub(crate) fn parse_in(
+    fn parse_in(
+        text: &str,
+        dialect: Compatibility,
+        zone: Option<&TimeZone>,
+    ) -> Result<Self, CronError> {
+        let cron = Self::stored(text, dialect, zone)?;
+        if cron.after_local(0).is_none() {
+            let expected = "a valid date: the month has no such day";
+            return Err(CronError { expected });
+        }
+        Ok(cron)
+    }
+
+    /// Also accepts a line that matches no date, such as `0 0 30 2 0-6`, which release 0.5.0 could store.
+    pub(crate) fn stored(
         text: &str,
         dialect: Compatibility,
         zone: Option<&TimeZone>,
@@ -116,23 +132,26 @@ impl Cron {
             let expected = "a cron expression of at most 256 bytes";
             return Err(CronError { expected });
         }
+        let (minutes, hours) = (MINUTE.parse(minute, dialect)?, HOUR.parse(hour, dialect)?);
+        let (days, months) = (DAY.parse(day, dialect)?, MONTH.parse(month, dialect)?);
         let weekdays = WEEKDAY.parse(weekday, dialect)?;
-        let cron = Self {
+        let weekdays = (weekdays | weekdays >> 7) & ALL_WEEKDAYS;
+        Ok(Self {
             text: text.into(),
-            minutes: MINUTE.parse(minute, dialect)?,
-            hours: HOUR.parse(hour, dialect)?,
-            days: DAY.parse(day, dialect)?,
-            months: MONTH.parse(month, dialect)?,
-            weekdays: weekdays | weekdays >> 7,
-            either_day: !is_any(day) && !is_any(weekday),
+            minutes,
+            hours,
+            days,
+            months,
+            weekdays,
+            either_day: days.count_ones() < DAY.last && weekdays != ALL_WEEKDAYS,
             dialect,
             zone: zone.filter(|zone| !zone.is_utc()).cloned().map(Box::new),
-        };
-        if cron.after_local(0).is_none() {
-            let expected = "a valid date: the month has no such day";
-            return Err(CronError { expected });
-        }
-        Ok(cron)
+        })
+    }
+
+    /// Whether the line restricts both the day of the month and the weekday. ActiveMQ runs such a line on other dates.
+    pub fn restricts_both_days(&self) -> bool {
+        self.either_day
     }
 
     /// The line as it was written.
@@ -243,7 +262,7 @@ impl Field {
             None => (text, 1),
         };
         let (first, last) = match range.split_once('-') {
-            _ if is_any(range) => (self.first, self.last),
+            _ if matches!(range, "*" | "?") => (self.first, self.last),
             Some((first, last)) => (number(first)?, number(last)?),
             None => (number(range)?, number(range)?),
         };
@@ -256,10 +275,6 @@ impl Field {
         };
         bits(first, last.min(self.last), step)
     }
-}
-
-fn is_any(text: &str) -> bool {
-    matches!(text, "*" | "?")
 }
 
 /// `last` is below 64, and `step` above 0.
@@ -325,6 +340,35 @@ mod tests {
         // 2100 is no leap year.
         let in_2096 = 3_981_312_000_000;
         assert_eq!(after("0 0 29 2 *", in_2096), in_2096 + 2_921 * DAY_MS);
+    }
+
+    #[test]
+    fn a_day_field_with_all_its_values_restricts_nothing() {
+        const YEAR_2027_MS: u64 = 1_798_761_600_000;
+        for (line, expected) in [
+            ("0 6 1 * 0-6", 12),
+            ("0 6 1 * 1-7", 12),
+            ("0 6 1 * */1", 12),
+            ("0 6 */1 * 6", 52),
+            ("0 6 1-31 * 1-5", 261),
+            ("0 6 1-15,16-32 * 1-5", 261),
+            ("0 6 15 * 5", 63),
+        ] {
+            let native = Cron::parse(line).unwrap();
+            assert_eq!(native.restricts_both_days(), expected == 63, "{line}");
+            for cron in [native.in_activemq(None).unwrap(), native] {
+                let times = std::iter::successors(cron.after(YEAR_2027_MS), |ms| cron.after(*ms));
+                let in_2027 = times.take_while(|ms| *ms < YEAR_2027_MS + 365 * DAY_MS);
+                assert_eq!(in_2027.count(), expected, "{line}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_stored_line_without_a_date_is_never_due_again() {
+        assert!(Cron::parse("0 0 30 2 0-6").is_err());
+        let stored = Cron::stored("0 0 30 2 0-6", Compatibility::ActiveMq, None);
+        assert_eq!(stored.unwrap().after(NOW_MS), None);
     }
 
     #[test]

@@ -26,6 +26,23 @@ impl TimeZone {
         })
     }
 
+    /// A zone without daylight saving that is this far ahead of UTC. `None` beyond a day.
+    pub fn fixed(offset_minutes: i32) -> Option<Self> {
+        // A rule gives the time to add to local time, which has the opposite sign.
+        let (sign, opposite) = if offset_minutes < 0 {
+            ('-', '+')
+        } else {
+            ('+', '-')
+        };
+        let (hours, minutes) = (
+            offset_minutes.unsigned_abs() / 60,
+            offset_minutes.unsigned_abs() % 60,
+        );
+        Self::parse(&format!(
+            "<{sign}{hours:02}{minutes:02}>{opposite}{hours:02}:{minutes:02}"
+        ))
+    }
+
     /// The rule as it was parsed.
     pub fn as_str(&self) -> &str {
         &self.rule
@@ -38,7 +55,7 @@ impl TimeZone {
     }
 
     /// Local time minus UTC at this time; `None` if the time is out of range.
-    pub(crate) fn offset_ms(&self, unix_ms: u64) -> Option<i64> {
+    pub fn offset_ms(&self, unix_ms: u64) -> Option<i64> {
         let time = self
             .zone
             .find_local_time_type((unix_ms / 1_000).try_into().ok()?);

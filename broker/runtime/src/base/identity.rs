@@ -1,14 +1,8 @@
 //! What the core needs to know about this broker and its machine: name, addresses and time zone.
 
-use std::path::Path;
-use std::{env, fs};
-
 use replicamq_core::{Difference, Identity, TimeZone};
 
-use replicamq_config::{ClientPort, Config, Endpoint, Language};
-
-const ZONE_DIRECTORY: &str = "/usr/share/zoneinfo";
-const LOCAL_ZONE: &str = "/etc/localtime";
+use replicamq_config::{ClientPort, Config, Endpoint, Language, LocalZone};
 
 /// By default all nodes of a cluster are named after its path in ZooKeeper, as in `brokers.orders`.
 pub(crate) fn broker_name(config: &Config) -> String {
@@ -41,57 +35,23 @@ pub(crate) fn identity(config: &Config) -> Identity {
     }
 }
 
-/// The zone of new cron schedules: that of `TZ` or the machine in ActiveMQ mode. `None` is UTC.
+/// The zone of new cron schedules: the one that ActiveMQ would use in ActiveMQ mode. `None` is UTC.
 pub(crate) fn time_zone(config: &Config) -> Option<TimeZone> {
     if !config.compatibility.selects(Difference::Cron) {
         return None;
     }
-    let Ok(name) = env::var("TZ") else {
-        return zone_in_file(Path::new(LOCAL_ZONE));
-    };
-    let zone = named_zone(&name);
-    if zone.is_none() && !matches!(&*name, "" | "UTC") {
+    let LocalZone { source, zone } = LocalZone::find();
+    if let Some(zone) = &zone {
+        tracing::info!(
+            "cron schedules use the time zone {} from {source}",
+            zone.as_str()
+        );
+    } else {
         // Log filters select this line by its released target.
         tracing::warn!(
             target: "replicamq::run::identity",
-            "TZ={name:?} is not a known time zone, so cron schedules use UTC; install tzdata or set TZ to a POSIX rule"
+            "{source} is not a known time zone, so cron schedules use UTC; install tzdata or give a POSIX rule"
         );
     }
     zone
-}
-
-/// `name` is a zone such as `Europe/Oslo`, an absolute path or a POSIX rule.
-fn named_zone(name: &str) -> Option<TimeZone> {
-    let name = name.strip_prefix(':').unwrap_or(name);
-    zone_in_file(&Path::new(ZONE_DIRECTORY).join(name)).or_else(|| TimeZone::parse(name))
-}
-
-/// The last line of a zone file is its current rule.
-fn zone_in_file(path: &Path) -> Option<TimeZone> {
-    let file = fs::read(path)
-        .ok()
-        .filter(|file| file.starts_with(b"TZif"))?;
-    let rule = file
-        .strip_suffix(b"\n")?
-        .rsplit(|byte| *byte == b'\n')
-        .next()?;
-    TimeZone::parse(str::from_utf8(rule).ok()?)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_zone_is_a_file_or_a_rule() {
-        let rule = "IST-2IDT,M3.4.4/26,M10.5.0";
-        let directory = tempfile::tempdir().unwrap();
-        let path = directory.path().join("Jerusalem");
-        fs::write(&path, format!("TZif3\0\n\x01\n{rule}\n")).unwrap();
-        for name in [rule, &format!(":{}", path.display())] {
-            assert_eq!(named_zone(name).unwrap().as_str(), rule);
-        }
-        assert_eq!(named_zone("Nowhere/Town"), None);
-        assert_eq!(named_zone(""), None);
-    }
 }

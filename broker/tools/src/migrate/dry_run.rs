@@ -12,6 +12,7 @@ use super::inventory::{Backlog, Durable, Inventory, Selection};
 use super::memory;
 use super::report::{Depth, Report, Row};
 use super::scheduler::Scheduler;
+use super::time_zone;
 
 /// ActiveMQ loads counted messages into its memory, so counting stops here.
 const BROWSED_MAX: i32 = 10_001;
@@ -175,8 +176,10 @@ async fn count_jobs(
         return Ok(());
     };
     let census = scheduler.census(selection).await?;
-    scheduler.remove_markers(false).await?;
     let mut row = Row::of_jobs();
+    let zone = time_zone::for_jobs(&mut scheduler, &census, &mut row).await?;
+    report.note_cron_jobs(&census, zone.as_ref());
+    scheduler.remove_markers(false).await?;
     row.depth = Some(Depth {
         messages: census.selected,
         is_lower_bound: census.hidden > 0,

@@ -12,6 +12,7 @@ use std::mem::take;
 use std::time::Duration;
 
 use anyhow::bail;
+use replicamq_core::TimeZone;
 use replicamq_proto::archive::v1::{Entry, Target};
 use replicamq_protocols::openwire::client::{BrowsedJob, management};
 use tokio::time::sleep;
@@ -20,10 +21,11 @@ use super::connection::{Connection, Refused};
 use super::drain::Sink;
 use super::firings::Suffix;
 use super::inventory::Selection;
-use super::report::Row;
-use super::scheduler::{Census, Copy, Scheduler, hashed};
+use super::report::{Report, Row};
+use super::scheduler::{Census, Copy, NAMED_MAX, Scheduler, hashed};
 use super::sweep::{SLOT_MS, Sweep, Window};
 use super::target::{self, BATCH_BYTES, BATCH_MESSAGES, job_identity, job_key};
+use super::time_zone;
 use crate::status::AskError;
 
 /// A single delivery that is due within this time is left to the source.
@@ -34,9 +36,6 @@ const UNREMOVED_MAX: usize = 50_000;
 
 /// A sweep can make ids unique, and so let the next one move further jobs.
 const SWEEPS_MAX: usize = 3;
-
-/// How many jobs a message names.
-const NAMED_MAX: usize = 20;
 
 /// A repeating job that fires during a survey looks like a hidden one, so a survey may need repeating.
 const SURVEYS_MAX: usize = 5;
@@ -99,6 +98,8 @@ pub(super) struct JobMover<'a, 'p> {
     left_until_ms: Option<u64>,
     /// Taken before each sweep.
     census: Census,
+    /// The source's zone, once a cron job has needed it.
+    zone: Option<TimeZone>,
     /// The hashed message ids of the target's jobs, once they are needed.
     target_ids: Option<BTreeSet<u64>>,
     /// The hashed keys of the jobs that await their removal. The target would skip another job with one.
@@ -130,6 +131,7 @@ impl<'a, 'p> JobMover<'a, 'p> {
             may_leave_imminent: true,
             left_until_ms: None,
             census: Census::default(),
+            zone: None,
             target_ids: None,
             keys: BTreeSet::new(),
             held_back: None,
@@ -137,9 +139,9 @@ impl<'a, 'p> JobMover<'a, 'p> {
     }
 
     /// Moves the selected jobs, and returns the number of jobs that cannot be browsed.
-    pub(super) async fn run(mut self) -> anyhow::Result<u64> {
+    pub(super) async fn run(mut self, report: &mut Report) -> anyhow::Result<u64> {
         self.remover.client.open_producer()?;
-        if let Err(error) = self.sweep_repeatedly().await {
+        if let Err(error) = self.sweep_repeatedly(report).await {
             return Err(self.abandon(error).await);
         }
         self.scheduler.remove_markers(true).await?;
@@ -160,8 +162,10 @@ impl<'a, 'p> JobMover<'a, 'p> {
     }
 
     /// Ends with a census of the remaining jobs.
-    async fn sweep_repeatedly(&mut self) -> anyhow::Result<()> {
+    async fn sweep_repeatedly(&mut self, report: &mut Report) -> anyhow::Result<()> {
         self.census = self.scheduler.census(self.selection).await?;
+        self.zone = time_zone::for_jobs(&mut self.scheduler, &self.census, self.row).await?;
+        report.note_cron_jobs(&self.census, self.zone.as_ref());
         for _ in 0..SWEEPS_MAX {
             self.sweep().await?;
             let left_until_ms = self.left_until_ms.take();
@@ -323,6 +327,10 @@ impl<'a, 'p> JobMover<'a, 'p> {
             is_shared: self.census.may_share(&id),
         });
         match BrowsedJob::new(&id, copy.message) {
+            Ok(job) if job.schedule.cron.is_some() && self.zone.is_none() => {
+                let problem = || format!("job {id} is newer than the migration, so run it again");
+                self.row.problem.get_or_insert_with(problem);
+            }
             Ok(job) => {
                 let mut key = job_key(&identity, job.is_repeated());
                 if let Some(suffix) = suffix
@@ -336,7 +344,7 @@ impl<'a, 'p> JobMover<'a, 'p> {
                 self.batch_bytes += bytes;
                 self.batch.push(Pending {
                     is_repeated: job.is_repeated(),
-                    entry: target::job_entry(key, job, due_ms),
+                    entry: target::job_entry(key, job, due_ms, self.zone.as_ref()),
                     id,
                     due_ms,
                 });

@@ -1,8 +1,10 @@
 //! The result of a migration or a dry run, as a table or as JSON.
 
+use replicamq_core::TimeZone;
 use serde::Serialize;
 
 use super::inventory::Backlog;
+use super::scheduler::Census;
 use crate::terminal;
 
 const LOWER_BOUND_LEGEND: [&str; 2] = [
@@ -115,6 +117,9 @@ pub(super) struct Report {
     pub(super) dry_run: bool,
     pub(super) prepare: bool,
     pub(super) destinations: Vec<Row>,
+    /// The POSIX rule of ActiveMQ's time zone, if it has cron jobs to move.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) time_zone: Option<String>,
     pub(super) warnings: Vec<String>,
     /// Why the migration is or would be incomplete, apart from the problems of single destinations.
     pub(super) problems: Vec<String>,
@@ -138,6 +143,14 @@ impl Report {
         list.push(format!(
             "ActiveMQ does not show {count} of its scheduled messages, because they have waited longer than their time to live: run this again after it has delivered them"
         ));
+    }
+
+    /// Reports the zone that the selected cron jobs keep, and those that cannot keep their dates.
+    pub(super) fn note_cron_jobs(&mut self, census: &Census, zone: Option<&TimeZone>) {
+        self.time_zone = zone.map(|zone| zone.as_str().to_owned());
+        self.warnings.extend(census.with_other_dates.iter().map(|job| {
+            format!("the cron job {job} restricts both the day and the weekday: ReplicaMQ runs it when either matches, which is more often than ActiveMQ does")
+        }));
     }
 
     /// Prints the counts on stdout, and everything that needs attention on stderr.
@@ -170,6 +183,9 @@ impl Report {
         };
         let rows = self.destinations.iter().map(|row| row.cells(self));
         terminal::print(&terminal::table(headings, &rows.collect::<Vec<_>>()))?;
+        if let Some(rule) = &self.time_zone {
+            terminal::remark(&format!("Cron jobs keep ActiveMQ's time zone, {rule}."));
+        }
         let mut depths = self.destinations.iter().filter_map(|row| row.depth);
         if depths.any(|depth| depth.is_lower_bound) {
             LOWER_BOUND_LEGEND.into_iter().for_each(terminal::remark);

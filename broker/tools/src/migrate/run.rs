@@ -206,7 +206,7 @@ impl<'a> Migration<'a> {
             let mut remover = self.source.open(&unique_id()).await?;
             let sink = &mut self.sink;
             let mover = JobMover::new(scheduler, &mut remover, sink, self.selection, &mut row);
-            let hidden = mover.run().await?;
+            let hidden = mover.run(report).await?;
             browsing.close().await;
             remover.close().await;
             Ok(Some(hidden))

@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hasher};
 
+use replicamq_core::Cron;
 use replicamq_protocols::openwire::client::{JOB_ID, Range, RequestId, management, text_property};
 use replicamq_protocols::openwire::{ConsumerId, Destination, Message};
 use replicamq_transport::clock;
@@ -24,6 +25,9 @@ const MARKERS_FROM_MS: u64 = 50 * 365 * 24 * 3_600_000;
 
 /// Copies are acknowledged in groups of this size, because the broker tracks each until then.
 const UNACKNOWLEDGED_MAX: i32 = 1_000;
+
+/// How many jobs a message names.
+pub(super) const NAMED_MAX: usize = 20;
 
 /// The copy of a job.
 #[derive(Debug)]
@@ -43,6 +47,10 @@ impl Copy {
         (self.message.message_id.as_ref()).map_or(0, |id| id.producer_sequence_id)
     }
 
+    fn cron(&self) -> Option<Cron> {
+        Cron::parse(&text_property(&self.message, "AMQ_SCHEDULED_CRON")?).ok()
+    }
+
     /// When the job is first due by its producer's clock.
     pub(super) fn first_due_ms(&self) -> Option<u64> {
         let delay = text_property(&self.message, "AMQ_SCHEDULED_DELAY")?;
@@ -57,9 +65,25 @@ pub(super) struct Census {
     pub(super) hidden: u64,
     /// The hashes of the ids that several visible jobs have.
     shared_ids: BTreeSet<u64>,
+    /// A selected job has a cron expression.
+    pub(super) has_cron: bool,
+    /// Some of the selected jobs whose cron expression restricts both day fields.
+    pub(super) with_other_dates: BTreeSet<String>,
 }
 
 impl Census {
+    fn add_selected(&mut self, copy: &Copy) {
+        self.selected += 1;
+        let Some(cron) = copy.cron() else {
+            return;
+        };
+        self.has_cron = true;
+        if cron.restricts_both_days() && self.with_other_dates.len() < NAMED_MAX {
+            let job = format!("{} ({})", copy.job_id, cron.as_str());
+            self.with_other_dates.insert(job);
+        }
+    }
+
     pub(super) fn are_ids_unique(&self) -> bool {
         self.hidden == 0 && self.shared_ids.is_empty()
     }
@@ -187,7 +211,9 @@ impl<'a> Scheduler<'a> {
             let browse = self.browse(Window::ALL)?;
             while let Some(copy) = self.next(browse).await? {
                 ids.push(hashed(&copy.job_id));
-                census.selected += u64::from(copy.is_selected(selection));
+                if copy.is_selected(selection) {
+                    census.add_selected(&copy);
+                }
                 after = after.or(self.is_own(&copy).then(|| copy.number()));
             }
             let numbered = after.zip(before).map_or(0, |(to, from)| to.abs_diff(from));
@@ -202,13 +228,40 @@ impl<'a> Scheduler<'a> {
         Ok(census)
     }
 
+    pub(super) async fn add_cron_marker(
+        &mut self,
+        cron: &str,
+        delay_ms: u64,
+    ) -> anyhow::Result<()> {
+        self.send(management::cron_marker_job(&self.reply_to, cron, delay_ms))
+            .await
+    }
+
+    /// The number of our markers that are due in `window`.
+    pub(super) async fn count_own(&mut self, window: Window) -> anyhow::Result<usize> {
+        let (browse, mut count) = (self.browse(window)?, 0);
+        while let Some(copy) = self.next(browse).await? {
+            count += usize::from(self.is_own(&copy));
+        }
+        Ok(count)
+    }
+
+    /// Removes the jobs of a window in which only markers are due.
+    pub(super) async fn remove_window(&mut self, window: Window) -> anyhow::Result<()> {
+        self.send(management::remove_jobs(window.first_ms, window.last_ms))
+            .await
+    }
+
+    async fn send(&mut self, request: Message) -> anyhow::Result<()> {
+        let sent = self.connection.client.send(request)?;
+        self.connection.confirm(sent).await
+    }
+
     /// Removes our marker, and with `all` those of other runs.
     pub(super) async fn remove_markers(&mut self, all: bool) -> anyhow::Result<()> {
         for marker in self.markers().await? {
             if all || self.is_own(&marker) {
-                let removal = management::remove_job(&marker.job_id);
-                let removed = self.connection.client.send(removal)?;
-                self.connection.confirm(removed).await?;
+                self.send(management::remove_job(&marker.job_id)).await?;
             }
         }
         Ok(())

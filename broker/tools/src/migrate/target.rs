@@ -2,6 +2,7 @@
 
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
+use replicamq_core::TimeZone;
 use replicamq_proto::archive::v1::{Entry, Job, Target, TargetKind};
 use replicamq_protocols::openwire::client::BrowsedJob;
 use replicamq_protocols::openwire::{Destination, Message};
@@ -90,7 +91,12 @@ pub(super) fn of_jobs() -> Target {
     }
 }
 
-pub(super) fn job_entry(key: String, job: BrowsedJob, due_ms: u64) -> Entry {
+pub(super) fn job_entry(
+    key: String,
+    job: BrowsedJob,
+    due_ms: u64,
+    zone: Option<&TimeZone>,
+) -> Entry {
     let (due_ms, left) = job.next_delivery(due_ms);
     let BrowsedJob {
         message, schedule, ..
@@ -106,9 +112,9 @@ pub(super) fn job_entry(key: String, job: BrowsedJob, due_ms: u64) -> Entry {
             repeat: schedule.repeat.into(),
             left: left.into(),
             activemq_cron: cron.is_some(),
-            in_broker_time_zone: cron.is_some(),
+            in_broker_time_zone: false,
+            time_zone: cron.as_ref().and(zone).map(|zone| zone.as_str().to_owned()),
             cron,
-            time_zone: None,
             properties: schedule.properties,
         }),
         ..Entry::default()

@@ -69,6 +69,17 @@ pub fn marker_job(destination: &Destination) -> Message {
     request(destination.clone(), &properties)
 }
 
+/// A marker that is due `delay_ms` after the next time of `cron`.
+pub fn cron_marker_job(destination: &Destination, cron: &str, delay_ms: u64) -> Message {
+    let delay = delay_ms.to_string();
+    let properties = [
+        ("AMQ_SCHEDULED_CRON", cron),
+        ("AMQ_SCHEDULED_DELAY", &*delay),
+        (MARKER, "true"),
+    ];
+    request(destination.clone(), &properties)
+}
+
 pub fn is_marker(message: &Message) -> bool {
     text_property(message, MARKER).is_some()
 }

@@ -55,7 +55,7 @@ pub(in crate::broker) fn schedule_of(record: &Record) -> Result<Schedule, CronEr
     } else {
         Compatibility::Native
     };
-    let parse = |line| Cron::parse_in(line, dialect, zone.as_ref());
+    let parse = |line| Cron::stored(line, dialect, zone.as_ref());
     Ok(Schedule {
         not_before_ms: 0,
         delay_ms: record.delay_ms,
