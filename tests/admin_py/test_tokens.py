@@ -18,8 +18,9 @@ from support.clients import mqtt
 from support.clients.amqp import Amqp
 from support.clients.logins import CLASS_PATH, connect, is_member, java_logins, log_in, may_send, rules
 from support.clients.stomp import Client
+from support.failover.observe import await_problem, problems
 from support.java.launch import java_command
-from support.services.issuers import KEY_TYPES, Issuer, bearer, key_set, new_key
+from support.services.issuers import KEY_TYPES, Issuer, bearer, issuer_table, key_set, new_key
 
 COMMON = 'populate_jmsx_user_id = true\nadmin_groups = "admins"\nmonitor_groups = "monitors"\n'
 LOCAL_USERS = "".join(f'\n[[user]]\nname = "{name}"\npassword = "secret"\n' for name in ("ann", "corp:local"))
@@ -279,6 +280,30 @@ def test_cached_keys_survive_an_outage_and_reloads(start_broker, issuer):
         node.configuration.write_text(text.split("[[issuer]]")[0])
         node.reload()
         until("the connection is closed", lambda: client.inbox.gone)
+
+
+def test_a_key_set_without_keys_is_a_problem_until_it_has_one(start_broker, issuer):
+    token, keys = issuer.token(), issuer.keys
+    node = start_broker(COMMON + 'security_token = "token"\n' + issuer.table(keys_refresh="1s"))
+    assert log_in(node, None, token) == "corp:ann"
+    issuer.keys = []
+    await_problem(node, "issuer_keys_missing")
+    assert log_in(node, None, token) != "corp:ann"
+    assert "the key set has no public key" in node.log()
+    issuer.keys = keys
+    until("the problem has ended", lambda: "issuer_keys_missing" not in problems(node))
+
+
+@pytest.mark.parametrize(("exceptions", "is_direct"), [("other.test", False), ("localhost, 192.0.2.0/24", True)])
+def test_requests_for_keys_bypass_the_proxy_for_an_excepted_network(
+    private_network, start_broker, monkeypatch, exceptions, is_direct
+):
+    with socket.create_server(("127.0.0.1", 0)) as proxy, socket.create_server((private_network, 0)) as provider:
+        monkeypatch.setenv("https_proxy", f"http://127.0.0.1:{proxy.getsockname()[1]}")
+        monkeypatch.setenv("no_proxy", exceptions)
+        url = "https://{}:{}".format(*provider.getsockname())
+        start_broker(COMMON + issuer_table(name="corp", url=url, audience="mq"))
+        assert select.select([proxy, provider], [], [], WAIT_SECONDS)[0] == [provider if is_direct else proxy]
 
 
 def test_a_key_file_is_read_again(start_broker, issuer, tmp_path):

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceResponse
 from support.brokers.nodes import until
 from support.brokers.servers import Broker
 from support.clients.bulk import Bulk
@@ -87,6 +88,18 @@ def test_a_failing_collector_is_named_without_its_password(start_broker, collect
     assert f"http://{address}/v1/traces: it responded with 404" in summary
     metrics = broker.get("/metrics").text
     assert address in metrics and "hunter2" not in metrics + broker.log()
+
+
+def test_spans_that_a_successful_response_rejects_are_a_failure(start_broker, collector):
+    collector.sink.reply = ExportTraceServiceResponse(partial_success={"rejected_spans": 1, "error_message": "too old"})
+    broker = start_broker(f'otlp_endpoint = "http://127.0.0.1:{collector.sink.server_port}"')
+    try:
+        with closing(Client(broker.stomp)) as client:
+            client.send("/queue/q", "x", traceparent=SAMPLED)
+        assert 'it rejected some of them: "too old"' in await_problem(broker, "collector_failing")
+    finally:
+        collector.sink.reply = ExportTraceServiceResponse()
+    assert 'rejected 1 spans: "too old"' in broker.log()
 
 
 def test_resource_attributes_are_decoded(start_broker, collector, monkeypatch, name):

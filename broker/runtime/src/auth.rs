@@ -100,9 +100,18 @@ enum Evidence {
     Anonymous,
     Certificate(Dn),
     File(Fingerprint),
-    /// With the name as the client wrote it, which finds the same entry again.
-    Directory(String, Fingerprint),
+    /// With the name as the client wrote it, which finds the same entry again, and [`Identity::spellings`].
+    Directory(String, Fingerprint, Arc<[String]>),
     Token(Arc<TokenLogin>),
+}
+
+impl Evidence {
+    fn spellings(&self) -> &[String] {
+        match self {
+            Self::Directory(_, _, spellings) => spellings,
+            _ => &[],
+        }
+    }
 }
 
 impl fmt::Debug for Grant {
@@ -115,6 +124,8 @@ impl fmt::Debug for Grant {
 struct Identity {
     principal: Principal,
     fingerprint: Fingerprint,
+    /// The folded names of an LDAP user. Disabling any of them disables the user.
+    spellings: Arc<[String]>,
 }
 
 /// One per broker. Its futures run on any tokio runtime.
@@ -254,7 +265,7 @@ impl Authenticator {
             verified.unwrap_or_else(|panicked| Err(LoginError::Unavailable(panicked.to_string())));
         let audit = |error: &LoginError| self.audit(error, credentials, subject.as_ref());
         let (principal, evidence) = verified.inspect_err(audit)?;
-        self.refuse_disabled(&principal.name, credentials.from)?;
+        self.refuse_disabled(&principal.name, evidence.spellings(), credentials.from)?;
         Ok(Grant {
             principal: Arc::new(principal),
             generation,
@@ -275,8 +286,13 @@ impl Authenticator {
         );
     }
 
-    fn refuse_disabled(&self, user: &str, from: Option<IpAddr>) -> Result<(), LoginError> {
-        self.sources().0.admit(user).map_err(|reason| {
+    fn refuse_disabled(
+        &self,
+        user: &str,
+        spellings: &[String],
+        from: Option<IpAddr>,
+    ) -> Result<(), LoginError> {
+        self.sources().0.admit(user, spellings).map_err(|reason| {
             self.throttle.count(&LoginError::Denied);
             let from = from.map(tracing::field::display);
             tracing::warn!(
@@ -366,7 +382,7 @@ impl Authenticator {
         self.throttle.succeeded(credentials.from, user);
         let evidence = match account {
             Some(_) => Evidence::File(identity.fingerprint),
-            None => Evidence::Directory(user.clone(), identity.fingerprint),
+            None => Evidence::Directory(user.clone(), identity.fingerprint, identity.spellings),
         };
         Ok((identity.principal, evidence))
     }
@@ -411,6 +427,7 @@ impl Authenticator {
         Ok(Identity {
             principal: files.principal(user),
             fingerprint,
+            spellings: Arc::default(),
         })
     }
 
@@ -449,7 +466,7 @@ impl Authenticator {
     ) -> BoxFuture<'a, Result<Grant, &'static str>> {
         Box::pin(async move {
             let (sources, generation) = self.sources();
-            sources.admit(&grant.principal.name)?;
+            sources.admit(&grant.principal.name, grant.evidence.spellings())?;
             let principal = match &grant.evidence {
                 Evidence::Anonymous if sources.config.anonymous => anonymous(&sources.config),
                 Evidence::Anonymous => return Err("anonymous access was turned off"),
@@ -475,7 +492,7 @@ impl Authenticator {
                     }
                     now.principal
                 }
-                Evidence::Directory(name, fingerprint) => match sources.identity(name).await {
+                Evidence::Directory(name, fingerprint, _) => match sources.identity(name).await {
                     Ok(now) => with_same_password(now, fingerprint)?,
                     Err(_) => (*grant.principal).clone(),
                 },
@@ -494,7 +511,10 @@ impl Authenticator {
     /// password of `users.properties`, so it must not leave the process except inside a keyed hash.
     pub(crate) async fn look_up(&self, name: &str) -> Option<(Arc<Principal>, Fingerprint)> {
         let identity = self.sources().0.identity(name).await.ok()??;
-        self.sources().0.admit(&identity.principal.name).ok()?;
+        self.sources()
+            .0
+            .admit(&identity.principal.name, &identity.spellings)
+            .ok()?;
         Some((Arc::new(identity.principal), identity.fingerprint))
     }
 }

@@ -13,6 +13,7 @@ pub(crate) mod memory;
 pub(crate) mod mutex;
 pub(crate) mod places;
 pub(crate) mod private_file;
+mod proxy;
 pub(crate) mod rates;
 pub(crate) mod repeats;
 pub(crate) mod supervise;

@@ -9,7 +9,7 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 from typing import Any, NamedTuple
 
 from cluster_handle import free_ports
-from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest
+from opentelemetry.proto.collector.trace.v1.trace_service_pb2 import ExportTraceServiceRequest, ExportTraceServiceResponse
 from support.brokers.nodes import until
 from support.brokers.servers import accepts
 
@@ -25,21 +25,26 @@ class Span(NamedTuple):
 
 class Sink(HTTPServer):
     spans: list[Span]
+    reply = ExportTraceServiceResponse()
 
 
 class Handler(BaseHTTPRequestHandler):
     server: Sink
 
     def do_POST(self) -> None:
-        body = gzip.decompress(self.rfile.read(int(self.headers["Content-Length"])))
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        if self.headers["Content-Encoding"] == "gzip":
+            body = gzip.decompress(body)
         for group in ExportTraceServiceRequest.FromString(body).resource_spans:
             for span in (span for scope in group.scope_spans for span in scope.spans):
                 attributes = {it.key: it.value.string_value for it in [*group.resource.attributes, *span.attributes]}
                 ids = span.trace_id.hex(), span.span_id.hex(), span.parent_span_id.hex()
                 self.server.spans.append(Span(span.name, *ids, attributes))
+        reply = self.server.reply.SerializeToString()
         self.send_response(200)
-        self.send_header("Content-Length", "0")
+        self.send_header("Content-Length", str(len(reply)))
         self.end_headers()
+        self.wfile.write(reply)
 
     def log_message(self, *_: Any) -> None:
         pass

@@ -1,6 +1,7 @@
 """Debian's OpenLDAP server on loopback, with a small directory."""
 
 import subprocess
+from collections.abc import Sequence
 from pathlib import Path
 
 from cluster_handle import free_ports, wait_for_port
@@ -21,6 +22,8 @@ moduleload back_mdb
 moduleload memberof
 moduleload ppolicy
 allow bind_anon_dn
+attributeoptions range=
+sizelimit {size_limit}
 TLSCertificateFile {folder}/{certificate}.pem
 TLSCertificateKeyFile {folder}/{certificate}.key
 database mdb
@@ -48,8 +51,18 @@ def group(name: str, member: str, unit: str = "groups") -> str:
 
 
 class Slapd:
-    def __init__(self, folder: Path, access: str = "by anonymous auth", certificate: str = "broker") -> None:
-        """`certificate` names a .pem and a .key file in `folder`."""
+    def __init__(
+        self,
+        folder: Path,
+        access: str = "by anonymous auth",
+        certificate: str = "broker",
+        size_limit: str = "500",
+        entries: Sequence[str] = (),
+    ) -> None:
+        """`certificate` names a .pem and a .key file in `folder`. The manager is exempt from `size_limit`.
+
+        `entries` are loaded before the start, which accepts attributes in ranges, unlike `change`.
+        """
         if not PROGRAM.exists():
             not_tested("no slapd: run `make deps DEPS=tests`")
         self.folder = folder
@@ -57,10 +70,19 @@ class Slapd:
         port, secure_port = free_ports(2)
         self.url, self.secure_url = f"ldap://127.0.0.1:{port}", f"ldaps://127.0.0.1:{secure_port}"
         text = CONFIGURATION.format(
-            folder=folder, base=BASE, manager=MANAGER, password=MANAGER_PASSWORD, access=access, certificate=certificate
+            folder=folder,
+            base=BASE,
+            manager=MANAGER,
+            password=MANAGER_PASSWORD,
+            access=access,
+            certificate=certificate,
+            size_limit=size_limit,
         )
         (folder / "slapd.conf").write_text(text)
         (folder / "password").write_text(MANAGER_PASSWORD + "\n")
+        if entries:
+            load = [PROGRAM.with_name("slapadd"), "-q", "-f", folder / "slapd.conf"]
+            subprocess.run(load, input="\n".join(entries), text=True, check=True)
         command = [str(PROGRAM), "-d", "stats", "-f", f"{folder}/slapd.conf", "-h", f"{self.url} {self.secure_url}"]
         with (folder / "slapd.log").open("wb") as log:
             self.process = subprocess.Popen(command, stderr=log)

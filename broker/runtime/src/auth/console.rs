@@ -62,13 +62,13 @@ impl Authenticator {
             .await
             .inspect_err(|error| self.audit(error, credentials, None))?;
         self.throttle.succeeded(*from, user);
-        self.refuse_disabled(user, *from)?;
+        self.refuse_disabled(user, &[], *from)?;
         Ok(Operator::Console(identity.principal))
     }
 
     /// Like [`Self::look_up`], for the sessions of the admin port.
     pub(crate) async fn look_up_operator(&self, name: &str) -> Option<(Operator, Fingerprint)> {
-        self.sources().0.admit(name).ok()?;
+        self.sources().0.admit(name, &[]).ok()?;
         let files = self.sources().0.files.get().await;
         if let Some(identity) = files.console.as_ref().and_then(|it| it.identity(name)) {
             return Some((Operator::Console(identity.principal), identity.fingerprint));

@@ -5,6 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::ldap::folded;
+
 /// Beyond this number of names, the history starts again.
 const NAMES_MAX: usize = 100_000;
 
@@ -13,7 +15,7 @@ const NAMES_MAX: usize = 100_000;
 pub(crate) struct Disablings {
     first: u64,
     current: u64,
-    /// The latest version in which each user was disabled.
+    /// The latest version in which each user was disabled, by a name that covers all spellings of an LDAP user.
     latest: BTreeMap<String, u64>,
 }
 
@@ -22,7 +24,7 @@ impl Disablings {
         Self {
             first: version,
             current: version,
-            latest: disabled.iter().map(|it| (it.clone(), version)).collect(),
+            latest: disabled.iter().map(|it| (folded(it), version)).collect(),
         }
     }
 
@@ -40,7 +42,10 @@ impl Disablings {
     /// Whether a version after the one under which the user logged in may have disabled that user.
     pub(crate) fn may_have_ended(&self, user: &str, login_version: u64) -> bool {
         login_version.saturating_add(1) < self.first
-            || self.latest.get(user).is_some_and(|it| *it > login_version)
+            || self
+                .latest
+                .get(&folded(user))
+                .is_some_and(|it| *it > login_version)
     }
 
     pub(crate) fn version(&self) -> u64 {
@@ -67,7 +72,7 @@ mod tests {
     #[test]
     fn only_earlier_sessions_of_the_disabled_user_end() {
         let seen = after(&[1, 2, 3, 4, 4, 5]);
-        assert!(seen.may_have_ended("ann", 2));
+        assert!(seen.may_have_ended("ann", 2) && seen.may_have_ended("Ann", 2));
         assert!(!seen.may_have_ended("ann", 4));
         assert!(!seen.may_have_ended("bob", 1));
     }

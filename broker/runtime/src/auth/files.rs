@@ -357,6 +357,7 @@ impl Files {
         Some(Identity {
             fingerprint: self.accounts.get(name)?.fingerprint(),
             principal: self.principal(name),
+            spellings: Arc::default(),
         })
     }
 
@@ -367,6 +368,7 @@ impl Files {
         self.account(&entry.name).is_none().then_some(Identity {
             principal,
             fingerprint: entry.fingerprint,
+            spellings: Arc::clone(&entry.spellings),
         })
     }
 

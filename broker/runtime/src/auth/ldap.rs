@@ -3,6 +3,8 @@
 //! A client's text reaches a server only as an escaped filter value or as a password. The DN of a bind is the one that
 //! the server returned.
 
+mod names;
+mod query;
 mod reply;
 mod search;
 mod transport;
@@ -22,6 +24,7 @@ use tokio_rustls::rustls::ClientConfig;
 use super::expiring::Expiring;
 use super::sources::Invalid;
 use super::{Fingerprint, LoginError};
+pub(super) use names::folded;
 #[cfg(fuzzing)]
 pub use reply::fuzz_ldap_replies;
 pub(super) use search::Entry;

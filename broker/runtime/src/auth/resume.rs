@@ -23,7 +23,7 @@ impl Grant {
             Evidence::Certificate(subject) => Login::Certificate(subject.to_string()),
             Evidence::Token(login) => Login::Certificate(serde_json::json!(**login).to_string()),
             Evidence::File(_) => Login::Password(self.principal.name.clone()),
-            Evidence::Directory(name, _) => Login::Password(name.clone()),
+            Evidence::Directory(name, ..) => Login::Password(name.clone()),
         }
     }
 }
@@ -32,7 +32,7 @@ impl Authenticator {
     /// Fails with the reason if `login` no longer identifies `user`. A changed password does not matter.
     pub(crate) async fn resume(&self, user: &str, login: &Login) -> Result<Principal, String> {
         let (sources, _) = self.sources();
-        sources.admit(user)?;
+        sources.admit(user, &[])?;
         let (found, reason) = match login {
             Login::Anonymous => (
                 (sources.config.anonymous).then(|| anonymous(&sources.config)),
@@ -41,6 +41,9 @@ impl Authenticator {
             Login::Password(name) => {
                 let identity = sources.identity(name).await;
                 let identity = identity.map_err(|error| error.to_string())?;
+                if let Some(identity) = &identity {
+                    sources.admit(user, &identity.spellings)?;
+                }
                 (identity.map(|it| it.principal), "the user was removed")
             }
             Login::Certificate(claims) if let Ok(login) = serde_json::from_str(claims) => {

@@ -1,5 +1,6 @@
 //! The configured sources of users, loaded and validated as a unit.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -7,7 +8,7 @@ use replicamq_config::{Authentication, CertificateLogin, Issuer, Loaded, Refusal
 use replicamq_transport::renewed::Renewed;
 
 use super::files::Files;
-use super::ldap::Directory;
+use super::ldap::{Directory, folded};
 use super::{Disablings, Fingerprint, Identity, LoginError};
 
 /// A setting, or a file that it names, cannot be used.
@@ -54,6 +55,8 @@ pub(crate) struct Sources {
     /// The node's issuers while no definitions allow them. Their keys are loaded, and their tokens refused.
     pub(crate) disabled_issuers: Vec<Issuer>,
     pub(crate) disablings: Disablings,
+    /// The names of the disabled users as an LDAP directory compares them.
+    disabled_spellings: BTreeSet<String>,
     /// Covers the users, passwords and groups as they were first read.
     pub(super) loaded: Fingerprint,
     pub(super) files: Renewed<Arc<Files>, Invalid>,
@@ -86,6 +89,7 @@ impl Sources {
             is_fallback: false,
             disabled_issuers: Vec::new(),
             disablings: Disablings::default(),
+            disabled_spellings: config.disabled_users.iter().map(|it| folded(it)).collect(),
             loaded: files.last().fingerprint(),
             files,
             directory: config.ldap.as_ref().map(Directory::new).transpose()?,
@@ -104,9 +108,10 @@ impl Sources {
         }
     }
 
-    /// Fails for a disabled user.
-    pub(super) fn admit(&self, user: &str) -> Result<(), &'static str> {
-        if self.config.disabled_users.contains(user) {
+    /// Fails for a disabled user. `spellings` are those of the user's LDAP entry.
+    pub(super) fn admit(&self, user: &str, spellings: &[String]) -> Result<(), &'static str> {
+        let is_disabled = |it| self.disabled_spellings.contains(it);
+        if self.config.disabled_users.contains(user) || spellings.iter().any(is_disabled) {
             return Err("the user is disabled");
         }
         Ok(())

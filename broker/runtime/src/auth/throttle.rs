@@ -99,7 +99,7 @@ fn client(from: Option<IpAddr>, user: &str) -> Client {
         IpAddr::V6(v6) => Ipv6Addr::from_bits(v6.to_bits() >> 64 << 64).into(),
         v4 @ IpAddr::V4(_) => v4,
     });
-    let name: String = user.to_lowercase().split_whitespace().collect();
+    let name = super::ldap::folded(user).replace(' ', "");
     (network, digest(&[name.as_bytes()]))
 }
 

@@ -94,7 +94,7 @@ impl Sources {
             jwt::user_name(issuer, &login.subject),
             self.files.get().await,
         );
-        self.admit(&name)?;
+        self.admit(&name, &[])?;
         if issuer.user_prefix.is_none() && files.account(&name).is_some() {
             return Err("a local user has the name of the token's user");
         }
@@ -153,7 +153,7 @@ impl Authenticator {
         }
     }
 
-    /// The URLs of the issuers whose keys this node has failed to load.
+    /// The URLs of the issuers of which this node has no usable key.
     pub(crate) fn issuers_without_keys(&self) -> Vec<String> {
         let (sources, _) = self.sources();
         let missing = sources

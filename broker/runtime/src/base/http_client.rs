@@ -4,22 +4,27 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use replicamq_config::Issuer;
+use anyhow::Context;
 use replicamq_transport::tls::service::authorities;
 use tokio_rustls::rustls::crypto::aws_lc_rs;
-use ureq::Agent;
 use ureq::tls::{Certificate, TlsConfig};
+use ureq::{Agent, Proxy};
+
+use super::proxy;
 
 /// Follows no redirects, and trusts the system's CAs unless `ca` names a file.
 pub(crate) fn agent(url: &str, ca: Option<&Path>, timeout: Duration) -> anyhow::Result<Agent> {
-    let mut config = Agent::config_builder()
+    let proxy = proxy::for_url(url, |name| std::env::var(name).ok()).map(|it| Proxy::new(&it));
+    let config = Agent::config_builder()
         .timeout_global(Some(timeout))
         .max_redirects(0)
         .http_status_as_error(false)
+        .proxy(
+            proxy
+                .transpose()
+                .context("the proxy variable is not a valid URL")?,
+        )
         .user_agent("ReplicaMQ");
-    if Issuer::is_loopback_url(url) {
-        config = config.proxy(None);
-    }
     if !url.starts_with("https:") {
         return Ok(config.build().new_agent());
     }

@@ -13,12 +13,14 @@ use opentelemetry::propagation::{Extractor, TextMapPropagator};
 use opentelemetry::trace::{Span as _, SpanBuilder, Status, TraceContextExt, TracerProvider};
 use opentelemetry_http::{Bytes, HttpClient, HttpError, Request, Response};
 use opentelemetry_otlp::{Protocol, SpanExporter, WithExportConfig, WithHttpConfig};
+use opentelemetry_proto::tonic::collector::trace::v1::ExportTraceServiceResponse;
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::propagation::TraceContextPropagator;
 use opentelemetry_sdk::trace::{
     BatchConfigBuilder, BatchSpanProcessor, SdkTracer, SdkTracerProvider,
 };
 use percent_encoding::percent_decode_str;
+use prost::Message as _;
 use replicamq_config::{Config, hide_url_passwords};
 use replicamq_core::{Address, Disposition, Span, SpanStage};
 use replicamq_transport::clock;
@@ -36,6 +38,9 @@ const UNLIMITED_MS: u64 = 365 * 86_400_000;
 /// A node that exports nothing more, such as a former master, reports its last failure for this long.
 const FAILURE_SHOWN_MS: u64 = 600_000;
 const STALL_MS: u64 = 1_000;
+const LOG_EVERY_MS: u64 = 60_000;
+/// Of a collector's error message.
+const MESSAGE_BYTES_MAX: usize = 300;
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The time and the description of the last export, if it failed.
@@ -64,6 +69,7 @@ impl Exporter {
         let client = Client {
             failure: Arc::clone(&failure),
             agent: OnceLock::new(),
+            next_log_ms: AtomicU64::new(0),
             stalls_at_ms: Arc::clone(&stalls_at_ms),
         };
         let started = endpoint.map(|endpoint| {
@@ -280,6 +286,8 @@ struct Client {
     agent: OnceLock<anyhow::Result<ureq::Agent>>,
     failure: Failure,
     stalls_at_ms: Arc<AtomicU64>,
+    /// When the collector's next remark may be logged.
+    next_log_ms: AtomicU64,
 }
 
 #[tonic::async_trait]
@@ -288,7 +296,7 @@ impl HttpClient for Client {
         let uri = request.uri().clone();
         let response = self.send(request);
         let cause = match &response {
-            Ok(response) if response.status().is_success() => None,
+            Ok(response) if response.status().is_success() => self.rejection(response.body()),
             Ok(response) => Some(format!("it responded with {}", response.status())),
             Err(error) => Some(error.to_string()),
         };
@@ -308,6 +316,21 @@ impl HttpClient for Client {
 }
 
 impl Client {
+    /// A collector reports rejected spans, and mere warnings, in the body of a successful response.
+    fn rejection(&self, body: &[u8]) -> Option<String> {
+        let partial = ExportTraceServiceResponse::decode(body)
+            .ok()?
+            .partial_success?;
+        let (rejected, message) = (partial.rejected_spans, partial.error_message);
+        let message = &message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)];
+        let now_ms = clock::monotonic_ms();
+        if (rejected > 0 || !message.is_empty()) && self.next_log_ms.load(Relaxed) <= now_ms {
+            self.next_log_ms.store(now_ms + LOG_EVERY_MS, Relaxed);
+            tracing::warn!("the collector rejected {rejected} spans: {message:?}");
+        }
+        (rejected > 0).then(|| format!("it rejected some of them: {message:?}"))
+    }
+
     fn send(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
         self.stalls_at_ms
             .fetch_min(clock::monotonic_ms() + STALL_MS, Relaxed);

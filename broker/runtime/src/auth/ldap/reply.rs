@@ -101,6 +101,13 @@ async fn append(
     Ok(())
 }
 
+/// The cookie in the value of a paged results control (RFC 2696). The library would parse it without a limit on nesting.
+pub(super) fn page_cookie(mut value: Vec<u8>) -> anyhow::Result<Vec<u8>> {
+    let mut fields = take_tagged(&mut &mut *value, SEQUENCE)?;
+    take_tagged(&mut fields, INTEGER)?;
+    Ok(take_tagged(&mut fields, OCTET_STRING)?.to_vec())
+}
+
 /// Returns the result code, and makes the result's texts valid UTF-8.
 fn check_message(mut message: &mut [u8]) -> anyhow::Result<Option<usize>> {
     number(take_tagged(&mut message, INTEGER)?)?;
@@ -177,6 +184,7 @@ fn number(bytes: &[u8]) -> anyhow::Result<usize> {
 pub fn fuzz_ldap_replies(mut data: &[u8]) {
     use futures::FutureExt;
 
+    drop(page_cookie(data.to_vec()));
     let mut reader = ReplyReader::default();
     while let Some(Ok(reply)) = reader.read(&mut data).now_or_never() {
         let (rest, _) = ldap3::asn1::parse_tag(&reply.bytes).expect("a checked reply is BER");

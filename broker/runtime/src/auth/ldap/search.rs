@@ -1,11 +1,14 @@
 //! The requests of one LDAP login.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use anyhow::{Context, ensure};
-use ldap3::{Ldap as Connection, Scope, SearchEntry, ldap_escape, parse_filter};
+use ldap3::{Ldap as Connection, SearchEntry, ldap_escape, parse_filter};
 use replicamq_config::{Dn, Ldap};
 
+use super::names::{Comparison, folded};
+use super::query::{Query, scope};
 use crate::auth::sources::Invalid;
 use crate::auth::{Fingerprint, digest};
 
@@ -20,6 +23,8 @@ const GROUPS_MAX: usize = 5_000;
 pub(in crate::auth) struct Entry {
     /// In the directory's spelling.
     pub(in crate::auth) name: String,
+    /// Every name that finds the entry, [folded].
+    pub(in crate::auth) spellings: Arc<[String]>,
     pub(in crate::auth) groups: BTreeSet<String>,
     pub(in crate::auth) fingerprint: Fingerprint,
 }
@@ -53,35 +58,6 @@ fn filter(template: &str, values: [&str; 2]) -> String {
     parts.join(&first)
 }
 
-/// The attribute that the user filter compares with the name first: `uid` in `(|(uid={0})(mail={0}))`.
-fn name_attribute(filter: &str) -> Option<&str> {
-    filter.split_once("={0})")?.0.rsplit('(').next()
-}
-
-fn values<'a>(entry: &'a SearchEntry, attribute: &str) -> &'a [String] {
-    let mut all = entry.attrs.iter();
-    let found = all.find(|(name, _)| name.eq_ignore_ascii_case(attribute));
-    found.map_or(&[], |(_, values)| values)
-}
-
-async fn search(
-    ldap: &mut Connection,
-    base: &str,
-    is_subtree: bool,
-    filter: &str,
-    attributes: &[&str],
-) -> anyhow::Result<Vec<SearchEntry>> {
-    let scope = if is_subtree {
-        Scope::Subtree
-    } else {
-        Scope::OneLevel
-    };
-    let result = ldap.search(base, scope, filter, attributes).await;
-    let result = result.and_then(ldap3::SearchResult::success);
-    let (entries, _) = result.with_context(|| format!("cannot search below {base}"))?;
-    Ok(entries.into_iter().map(SearchEntry::construct).collect())
-}
-
 async fn bind_for_search(ldap: &mut Connection, config: &Ldap) -> anyhow::Result<()> {
     let bind = config.bind.as_ref();
     let (dn, password) = bind.map_or(("", ""), |(dn, secret)| (dn, secret.reveal()));
@@ -99,19 +75,17 @@ pub(super) async fn user(
     password: Option<&str>,
 ) -> anyhow::Result<Option<Entry>> {
     bind_for_search(ldap, config).await?;
-    let name_attribute = name_attribute(&config.user_filter);
+    let comparisons = Comparison::all_of(&config.user_filter);
     let mut attributes = PASSWORD_STAMPS.to_vec();
-    attributes.extend(name_attribute);
+    attributes.extend(comparisons.iter().map(|it| it.attribute));
     attributes.extend(config.user_group_attribute.as_deref());
-    let by_name = filter(&config.user_filter, [name, name]);
-    let entries = search(
-        ldap,
-        &config.user_base,
-        config.user_subtree,
-        &by_name,
-        &attributes,
-    )
-    .await?;
+    let query = Query {
+        base: &config.user_base,
+        scope: scope(config.user_subtree),
+        filter: &filter(&config.user_filter, [name, name]),
+        attributes: &attributes,
+    };
+    let entries = query.entries(ldap).await?;
     let [entry] = entries.as_slice() else {
         if !entries.is_empty() {
             tracing::warn!(user = name, "several LDAP entries match ldap_user_filter");
@@ -126,33 +100,71 @@ pub(super) async fn user(
         bound.success().context("cannot bind as the user")?;
         bind_for_search(ldap, config).await?;
     }
-    let spellings = name_attribute.map_or(&[][..], |it| values(entry, it));
-    let same = spellings.iter().find(|it| it.eq_ignore_ascii_case(name));
-    let name = same.or(spellings.first()).map_or(name, String::as_str);
-    let mut groups = listed_groups(config, entry);
-    groups.extend(searched_groups(ldap, config, [&entry.dn, name]).await?);
-    let stamps = PASSWORD_STAMPS.map(|stamp| values(entry, stamp).concat());
+    let (name, spellings) = names_of(ldap, config, query, entry, name).await?;
+    let mut groups = BTreeSet::new();
+    if let Some(attribute) = &config.user_group_attribute {
+        groups = listed_groups(config, &query.values(ldap, entry, attribute).await?);
+    }
+    groups.extend(searched_groups(ldap, config, [&entry.dn, &name]).await?);
+    let stamps = PASSWORD_STAMPS.map(|stamp| {
+        let mut all = entry.attrs.iter();
+        let found = all.find(|(name, _)| name.eq_ignore_ascii_case(stamp));
+        found.map(|(_, values)| values.concat()).unwrap_or_default()
+    });
     Ok(Some(Entry {
-        name: name.to_owned(),
+        name,
+        spellings,
         groups,
         fingerprint: digest(&[entry.dn.as_bytes(), stamps.concat().as_bytes()]),
     }))
 }
 
+/// The user's name and [`Entry::spellings`], for the entry that `query` found by the name `given`.
+///
+/// The name does not depend on the one given. It is the value of the filter's first attribute that the DN repeats, or
+/// else the first value, unless that also finds another entry: users may be able to edit their own attributes.
+async fn names_of(
+    ldap: &mut Connection,
+    config: &Ldap,
+    query: Query<'_>,
+    entry: &SearchEntry,
+    given: &str,
+) -> anyhow::Result<(String, Arc<[String]>)> {
+    let (dn, given) = (entry.dn.parse::<Dn>().ok(), folded(given));
+    let in_dn = dn.as_ref().map(Dn::first_value);
+    let (mut names, mut preferred) = (Vec::new(), None);
+    for comparison in Comparison::all_of(&config.user_filter) {
+        let values = query.values(ldap, entry, comparison.attribute).await?;
+        let own = values.iter().filter_map(|it| comparison.name_in(it));
+        let own: Vec<String> = own.map(str::to_owned).collect();
+        let repeated = own.iter().find(|it| Some(folded(it)) == in_dn.map(folded));
+        preferred = preferred.or(repeated.or(own.first()).cloned());
+        names.extend(own);
+    }
+    if let Some(other) = preferred.as_deref().filter(|it| folded(it) != given) {
+        let filter = &filter(&config.user_filter, [other, other]);
+        let found = Query { filter, ..query }.entries(ldap).await?;
+        preferred.take_if(|_| found.iter().any(|it| it.dn != entry.dn));
+    }
+    // The search account may be allowed to compare an attribute, but not to read it.
+    let mut known = names.iter().map(String::as_str).chain(in_dn);
+    let same = known.find(|it| folded(it) == given).map(str::to_owned);
+    let name = preferred.or(same).unwrap_or_else(|| given.clone());
+    let spellings = names.iter().map(|it| folded(it)).chain([given]);
+    Ok((name, spellings.collect()))
+}
+
 /// A value that is a DN stands for its first component. With `ldap_group_base`, groups elsewhere are left out, because
 /// a user who can create a group anywhere in the directory could otherwise name it `admins`.
-fn listed_groups(config: &Ldap, entry: &SearchEntry) -> BTreeSet<String> {
+fn listed_groups(config: &Ldap, values: &[String]) -> BTreeSet<String> {
     let base: Option<Dn> = config.group_base.as_ref().and_then(|it| it.parse().ok());
-    let attribute = config.user_group_attribute.iter();
-    let names = attribute
-        .flat_map(|it| values(entry, it))
-        .filter_map(|value| {
-            let Ok(dn) = value.parse::<Dn>() else {
-                return Some(value.clone());
-            };
-            let is_wanted = config.dn_groups && base.as_ref().is_none_or(|base| dn.is_within(base));
-            is_wanted.then(|| dn.first_value().to_owned())
-        });
+    let names = values.iter().filter_map(|value| {
+        let Ok(dn) = value.parse::<Dn>() else {
+            return Some(value.clone());
+        };
+        let is_wanted = config.dn_groups && base.as_ref().is_none_or(|base| dn.is_within(base));
+        is_wanted.then(|| dn.first_value().to_owned())
+    });
     names.collect()
 }
 
@@ -167,9 +179,14 @@ async fn searched_groups(
     };
     let mut filters = vec![filter(&config.group_filter, dn_and_name)];
     while let Some(next) = filters.pop() {
-        let attributes = [&*config.group_attribute];
-        for group in search(ldap, base, config.group_subtree, &next, &attributes).await? {
-            names.extend(values(&group, &config.group_attribute).iter().cloned());
+        let query = Query {
+            base,
+            scope: scope(config.group_subtree),
+            filter: &next,
+            attributes: &[&config.group_attribute],
+        };
+        for group in query.entries(ldap).await? {
+            names.extend(query.values(ldap, &group, &config.group_attribute).await?);
             let parents = config.nested_group_filter.as_ref();
             let parents = parents.map(|it| filter(it, [&group.dn, &group.dn]));
             if seen.insert(group.dn) {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::ensure;
 use replicamq_config::{Issuer, KeyLocation};
 use replicamq_panics::inherit;
 use replicamq_transport::clock::monotonic_ms;
@@ -101,8 +102,10 @@ impl KeyCache {
         }
     }
 
+    /// Whether a fetch has ended, and the node has no usable key.
     pub(in crate::auth) fn is_missing(&self, issuer: &Issuer) -> bool {
-        self.entry(issuer).document.borrow().as_deref() == Some("")
+        let entry = self.entry(issuer);
+        entry.document.borrow().is_some() && entry.keys.borrow().is_empty()
     }
 }
 
@@ -112,11 +115,12 @@ impl KeyCache {
         self.entry(issuer).document.borrow().clone()
     }
 
-    /// Uses another node's keys until the provider answers.
+    /// Uses another node's keys until the provider answers. If it has answered with no key, it may have withdrawn them.
     pub(in crate::auth) fn adopt(&self, issuer: &Issuer, document: String) {
         let entry = self.entry(issuer);
         if let Ok(_no_fetch) = entry.fetches.try_lock()
-            && self.is_missing(issuer)
+            && self.document(issuer).is_some_and(|it| it.is_empty())
+            && Key::parse_set(&document).is_ok_and(|keys| !keys.is_empty())
             && let Ok(keys) = entry.accept(document)
         {
             tracing::info!(
@@ -124,7 +128,6 @@ impl KeyCache {
                 keys = keys.len(),
                 "copied the issuer's keys from another node"
             );
-            entry.keys.send_replace(keys);
         }
     }
 }
@@ -141,6 +144,7 @@ impl Entry {
     /// The fetch completes even if the caller is cancelled.
     async fn fetch(self, issuer: Issuer, mut fetches: OwnedMutexGuard<Fetches>) {
         let fetch = move || {
+            let old = self.keys.borrow().clone();
             let fetched = provider::key_set(&issuer).and_then(|it| self.accept(it));
             self.document.send_modify(|it| {
                 it.get_or_insert_default();
@@ -148,7 +152,6 @@ impl Entry {
             let failure = fetched.as_ref().err().map(|error| format!("{error:#}"));
             let issuer = issuer.name.as_str();
             if let Ok(new) = fetched {
-                let old = self.keys.send_replace(Arc::clone(&new));
                 if fetches.failure.is_some()
                     || old.iter().map(|it| &it.id).ne(new.iter().map(|it| &it.id))
                 {
@@ -156,11 +159,16 @@ impl Entry {
                 }
             } else if failure != fetches.failure {
                 let (cached, error) = (self.keys.borrow().len(), failure.as_deref());
+                let effect = if cached == 0 {
+                    "its tokens are refused"
+                } else {
+                    "cached keys stay in use"
+                };
                 tracing::warn!(
                     issuer,
                     cached,
                     error,
-                    "cannot load the issuer's keys; cached keys stay in use"
+                    "cannot load the issuer's keys; {effect}"
                 );
             }
             fetches.failure = failure;
@@ -169,9 +177,15 @@ impl Entry {
         drop(spawn_blocking(inherit(fetch)).await);
     }
 
+    /// A set without a usable key is a failure, but it still withdraws the cached keys.
     fn accept(&self, document: String) -> anyhow::Result<Arc<[Key]>> {
-        let keys = Key::parse_set(&document)?;
+        let keys: Arc<[Key]> = Key::parse_set(&document)?.into();
+        self.keys.send_replace(Arc::clone(&keys));
         self.document.send_replace(Some(document));
-        Ok(keys.into())
+        ensure!(
+            !keys.is_empty(),
+            "the key set has no public key for signatures"
+        );
+        Ok(keys)
     }
 }
