@@ -6,25 +6,24 @@ import pytest
 
 from support.brokers.nodes import Standalone, until
 from support.clients.logins import connect, is_member, log_in, rules
-from support.faulty_proxy import FaultyProxy, Reply
-from support.services.ldap_faults import framing
+from support.faulty_proxy import FaultyProxy
+from support.services.ldap_faults import SEARCH_ENTRY, SEQUENCE, element, framing, operation
 from support.services.slapd import BASE, Slapd, dn, group, person
 
+STRING, SET = 0x04, 0x31
 WRONG = "the password is wrong"
 PEOPLE, GROUPS = f"ou=people,{BASE}", f"ou=groups,{BASE}"
 # As in Active Directory, paging lifts the limit. The search account cannot read `description`.
 PAGED = "size.soft=4 size.hard=4 size.pr=4 size.prtotal=unlimited"
 ACCESS = "attrs=description by * search\naccess to * by * read"
-RANGES = "".join(f"seeAlso;range={span}: cn={name},{GROUPS}\n" for span, name in [("0-0", "g0"), ("1-*", "g8")])
 UNITS = ("people", "groups", "other")
 ENTRIES = [
     f"dn: {BASE}\nobjectClass: domain\ndc: example\n",
     *(f"dn: ou={unit},{BASE}\nobjectClass: organizationalUnit\nou: {unit}\n" for unit in UNITS),
-    person("JSmith", "secret").replace("uid: ", "uid: john\nuid: ")
-    + "mail: JSmith@Example.com\ndescription: JSmith\n",
+    person("JSmith", "secret").replace("uid: ", "uid: john\nuid: ") + "mail: JSmith@Example.com\ndescription: JSmith\n",
     person("mallory", "secret") + "mail: jsmith@example.org\nmail: ann@example.org\nmail: me@example.org\n",
     person("ann", "secret") + "mail: jsmith@example.org\n",
-    person("busy", "secret") + RANGES,
+    person("busy", "secret") + f"seeAlso;range=0-0: cn=g0,{GROUPS}\n",
     person("moved", "secret").replace("ou=people", "ou=other"),
     f"dn: {dn('moved')}\nobjectClass: alias\nobjectClass: extensibleObject\nuid: moved\n"
     f"aliasedObjectName: uid=moved,ou=other,{BASE}\n",
@@ -100,16 +99,15 @@ def test_a_size_limit_that_paging_does_not_lift_is_named(configure, tmp_path):
 
 
 def test_the_later_ranges_of_an_attribute_are_requested(configure, slapd):
-    """slapd returns all ranges at once, so the proxy hides the second one, as Active Directory would."""
-
-    def hide(data, _):
-        return Reply(data.replace(b"seeAlso;range=1-*", b"seeAlso;lang-none"))
-
+    """slapd cannot store the last range, so the proxy adds it to the reply, as Active Directory would."""
+    values = element(SET, element(STRING, f"cn=g8,{GROUPS}".encode()))
+    attributes = element(SEQUENCE, element(SEQUENCE, element(STRING, b"seeAlso;range=1-*") + values))
+    last_range = operation(SEARCH_ENTRY, element(STRING, dn("busy").encode()) + attributes)
     with FaultyProxy(int(slapd.url.rsplit(":", 1)[1]), 1, framing) as proxy:
         node = configure(ldap_url=f"ldap://127.0.0.1:{proxy.port}", ldap_user_group_attribute="seeAlso")
-        injection = proxy.inject(hide, when=lambda reply: b"range=0-0" in reply)
+        proxy.inject(last_range, when=lambda reply: b"uid=busy" in reply and b"range" not in reply)
         assert all(is_member(node, name, "busy", "secret") for name in ("g0", "g8"))
-        injection.wait_until_applied()
+    assert "SRCH attr=seeAlso;range=1-*" in (slapd.folder / "slapd.log").read_text()
 
 
 def test_an_alias_leads_to_its_entry(configure):

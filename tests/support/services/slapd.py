@@ -81,7 +81,7 @@ class Slapd:
         (folder / "slapd.conf").write_text(text)
         (folder / "password").write_text(MANAGER_PASSWORD + "\n")
         if entries:
-            load = [PROGRAM.with_name("slapadd"), "-q", "-f", folder / "slapd.conf"]
+            load = [str(PROGRAM.with_name("slapadd")), "-q", "-f", f"{folder}/slapd.conf"]
             subprocess.run(load, input="\n".join(entries), text=True, check=True)
         command = [str(PROGRAM), "-d", "stats", "-f", f"{folder}/slapd.conf", "-h", f"{self.url} {self.secure_url}"]
         with (folder / "slapd.log").open("wb") as log:
