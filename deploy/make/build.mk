@@ -6,7 +6,7 @@ build build-dev build-demo dist pgo reference: claim-build-directory
 pgo: DEPS = pgo
 
 .PHONY: deps
-deps: ## install missing packages (DEPS=build, demo, shared, postgres, mariadb, mysql, kubernetes, lint, first-tier, tests, figures, instructions, pgo, release, python or all)
+deps: ## install missing packages (DEPS=build, demo, shared, postgres, mariadb, mysql, kubernetes, guest, lint, first-tier, tests, figures, instructions, pgo, release, python or all)
 	@echo "Checking dependencies"
 	deploy/deps $(DEPS)
 
