@@ -1,6 +1,7 @@
-"""A Debian guest with its own kernel and systemd, under qemu's software emulation. `make deps DEPS=guest` builds its image.
+"""A Debian guest with its own kernel and systemd, under qemu's software emulation.
 
-Changes to the guest's disk end with it. It can reach no other machine, and only forwarded ports lead into it.
+`make deps DEPS=guest` builds its image. Changes to the guest's disk end with it. It can reach no other machine, and
+only forwarded ports lead into it.
 """
 
 import os
