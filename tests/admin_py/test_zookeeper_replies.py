@@ -14,8 +14,8 @@ from support.brokers.nodes import Standalone, until
 from support.brokers.zookeeper import shared_zookeeper
 from support.clients.stomp import Client
 from support.faulty_proxy import FaultyProxy, Reply, delay, garbage, length_prefixed, overwrite, stall, truncate
-from support.lacking import not_tested
 from support.matrix import long_except
+from support.namespace import with_hosts
 from support.services.authority import Authority
 
 NUMBERS = itertools.count()
@@ -217,12 +217,7 @@ def test_discovery_survives_a_huge_count(proxy, start_broker):
 
 def start_with_hosts(node, hosts):
     """Starts the node in a mount namespace where `hosts` is its only source of names."""
-    if subprocess.run(["unshare", "--mount", "true"]).returncode:
-        not_tested("a mount namespace cannot be created")
-    sources = node.folder / "nsswitch.conf"
-    sources.write_text("hosts: files\n")
-    script = 'mount --bind "$1" /etc/hosts && mount --bind "$2" /etc/nsswitch.conf && exec "$3" serve --config "$4"'
-    command = ["unshare", "--mount", "sh", "-c", script, "sh", hosts, sources, binary(), node.configuration]
+    command = [*with_hosts(hosts), binary(), "serve", "--config", node.configuration]
     with node.configuration.with_suffix(".log").open("ab") as log:
         node.process = subprocess.Popen(command, env=clean_environment(), stdout=log, stderr=log)
 

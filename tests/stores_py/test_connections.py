@@ -4,6 +4,7 @@ import shutil
 import socket
 import subprocess
 import tempfile
+import threading
 import time
 from contextlib import closing
 from pathlib import Path
@@ -16,9 +17,11 @@ from support.brokers.nodes import until
 from support.clients.stomp import Bare, Client
 from support.faulty_proxy import FaultyProxy, replace
 from support.lacking import not_tested
+from support.namespace import with_hosts
+from support.networks.link import shut_down
 from support.networks.traffic import numbered
 from support.services.databases import Server
-from tripwire import MARKER
+from tripwire import MARKER, Tripwire
 
 QUEUE = "/queue/orders"
 
@@ -29,13 +32,34 @@ def host_list(database, first, second):
 
 @pytest.mark.long
 def test_a_reconnection_starts_with_the_host_that_worked_last(groups, database, link):
-    silent = groups.beneath.enter_context(socket.create_server(("127.0.0.1", 0)))
-    first = groups.beneath.enter_context(FaultyProxy(silent.getsockname()[1]))
+    first = groups.beneath.enter_context(closing(Tripwire(database.server)))
+    first.cut()
     client = groups.start(database, 1, sql_url=host_list(database, first.port, link.port)).client()
+    first.restore()
+    link.lose_commit()
+    client.send(QUEUE, MARKER)
+    assert (link.tripped.is_set(), link.markers, first.markers) == (True, 2, 0)
+
+
+@pytest.mark.parametrize("first", ["refuses", pytest.param("is silent", marks=pytest.mark.long)])
+@pytest.mark.mariadb
+def test_each_address_of_a_name_is_tried_also_when_the_name_no_longer_resolves(groups, database, link, tmp_path, first):
+    """The proxy gets the second address, because the resolver puts 127.0.0.1 first."""
+    second = groups.beneath.enter_context(socket.create_server(("127.0.0.2", free_ports(1)[0])))
+    port = second.getsockname()[1]
+    threading.Thread(target=link.accept, args=(second, ("127.0.0.1", database.server.port)), daemon=True).start()
+    groups.beneath.callback(shut_down, second)
+    if first == "is silent":
+        groups.beneath.enter_context(socket.create_server(("127.0.0.1", port)))
+    hosts = tmp_path / "hosts"
+    hosts.write_text("127.0.0.1 db.test\n127.0.0.2 db.test\n")
+    group = groups.create(database, 1, sql_url=database.url(port).replace("127.0.0.1", "db.test"))
+    group.brokers[0].wrapper = with_hosts(hosts)
+    client = group.start().client()
+    hosts.write_text("")
     link.lose_commit()
     client.send(QUEUE, MARKER)
     assert link.tripped.is_set()
-    assert first.connections == 1
 
 
 @pytest.mark.timing

@@ -44,19 +44,19 @@ def test_commits_are_synchronous_whatever_the_server_is_set_to(groups, database,
 
 
 @pytest.mark.only("postgres")
-def test_nothing_is_confirmed_while_the_synchronous_standby_is_absent(groups, database):
-    """Ending the waiting session commits locally, which is not enough either."""
+@pytest.mark.parametrize("end", ["pg_terminate_backend(pid, 10000)", "pg_cancel_backend(pid)"], ids=["ended", "cancel"])
+def test_nothing_is_confirmed_while_the_synchronous_standby_is_absent(groups, database, end):
+    """Ending or cancelling the wait commits locally, which is not enough either."""
     database.run(f"ALTER DATABASE {database.name} SET synchronous_commit = local")
     client = groups.start(database, 1).client()
     end_wait = (
-        "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity"
-        " WHERE wait_event = 'SyncRep' AND application_name <> 'replicamq-registry'"
+        f"SELECT {end} FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND application_name <> 'replicamq-registry'"
     )
     with reloaded(database.server, "synchronous_standby_names", "absent"):
         until("commits wait", lambda: database.run("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'"))
         client.connection.send(QUEUE, b"order", headers={"persistent": "true", "receipt": "sent"})
         for _ in range(3):
-            until("the master waits for the standby", lambda: database.run(end_wait))
+            until("the master waits for the standby", lambda: database.run(end_wait) or client.inbox.receipts)
         assert not client.inbox.receipts
     until("the send is confirmed", lambda: client.inbox.receipts)
     assert database.depths() == {"queue://orders": 1}

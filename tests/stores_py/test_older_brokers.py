@@ -2,6 +2,7 @@
 
 import fcntl
 import json
+import threading
 import time
 from contextlib import contextmanager, suppress
 
@@ -22,8 +23,21 @@ def older_broker(store):
             print(OLDER, file=entry, flush=True)
             yield
     else:
-        list_in_database(store, time.time() + 3600)
-        yield
+        list_in_database(store, time.time() + 6)
+        has_stopped = threading.Event()
+
+        def renew():
+            while not has_stopped.wait(1):
+                expires_ms = int(time.time() * 1000) + 6000
+                store.run(f"UPDATE ACTIVEMQ_BROKERS SET TIME = {expires_ms} WHERE PROCESS_ID = 'older'")
+
+        renewer = threading.Thread(target=renew)
+        renewer.start()
+        try:
+            yield
+        finally:
+            has_stopped.set()
+            renewer.join()
         store.run("DELETE FROM ACTIVEMQ_BROKERS WHERE PROCESS_ID = 'older'")
 
 

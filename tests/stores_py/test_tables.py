@@ -2,6 +2,7 @@
 
 import subprocess
 import time
+from contextlib import closing
 
 import pytest
 
@@ -162,3 +163,17 @@ def test_names_are_stored_exactly_whatever_the_defaults_of_the_database(groups, 
     for name in ODD_NAMES:
         assert take_and_leave(group, f"/queue/{name if name == name.strip() else 'detour'}", 1) == [name.encode()]
     assert database.depths() == {}
+
+
+@pytest.mark.only("postgres")
+def test_a_long_name_fits_its_column_where_the_server_counts_bytes(groups, new_database):
+    database = new_database(options="ENCODING 'SQL_ASCII' LOCALE 'C' TEMPLATE template0")
+    group, topic = groups.start(database, 1, compatibility="activemq"), "/topic/" + "\u0436" * 600
+    with closing(group.client("reader")) as reader:
+        reader.subscribe(topic, **{"activemq.subscriptionName": "all"})
+    group.send(topic, [b"price"])
+    assert database.depths() == {"topic://" + "\u0436" * 546: 1}
+    group.stop()
+    reader = group.start().client("reader")
+    reader.subscribe(topic, **{"activemq.subscriptionName": "all"})
+    assert reader.bodies(1) == [b"price"]

@@ -6,12 +6,15 @@ The server's certificate names 127.0.0.1 only, so `localhost` is a wrong host na
 
 import functools
 import shutil
+import time
 from contextlib import ExitStack
 
 import pytest
 
 from database_server import is_installed
 from support.brokers.doors import authority, issue
+from support.brokers.nodes import until
+from support.faulty_proxy import FaultyProxy
 from support.lacking import not_tested
 from support.services.databases import Server
 
@@ -166,3 +169,20 @@ def test_only_prefer_accepts_a_server_without_tls(groups, kind, check):
     check(database, "prefer")
     for mode, ca in (("require", None), ("verify-ca", "right"), ("verify-full", "right")):
         check(database, mode, ca, error="does not support TLS")
+
+
+@pytest.mark.long
+@pytest.mark.only("mariadb", "mysql")
+def test_broken_handshakes_are_spaced_out_until_the_ca_file_is_corrected(groups, database, pki, tmp_path):
+    """The server counts them toward `max_connect_errors`. The pauses between the first 20 add up to 27 s."""
+    proxy, ca = groups.beneath.enter_context(FaultyProxy(database.server.port)), tmp_path / "ca.pem"
+    shutil.copyfile(pki["right"] / "ca.pem", ca)
+    client = groups.start(database, 1, sql_url=database.url(proxy.port, ""), sql_tls_ca=str(ca)).client()
+    shutil.copyfile(pki["wrong"] / "ca.pem", ca)
+    before, began = proxy.connections, time.monotonic()
+    proxy.disconnect()
+    client.connection.send("/queue/orders", b"order", headers={"persistent": "true", "receipt": "sent"})
+    until("20 handshakes have failed", lambda: proxy.connections >= before + 20)
+    assert time.monotonic() - began > 10
+    shutil.copyfile(pki["right"] / "ca.pem", ca)
+    until("the send is confirmed", lambda: client.inbox.receipts)

@@ -14,7 +14,7 @@ from support.services.databases import Server
 MARKER = b"-the-marked-message-"
 # PostgreSQL commits a single statement when it gets the Sync message that follows it.
 POSTGRES_COMMIT = b"S\0\0\0\x04"
-MYSQL_COMMIT = b"\x07\0\0\0\x03COMMIT"
+MYSQL_COMMIT = b"COMMIT"
 
 
 class Tap(socket.socket):

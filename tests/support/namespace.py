@@ -37,3 +37,13 @@ def multicast_namespace() -> AbstractContextManager[None]:
         "link set far up",
         "route add 224.0.0.0/4 dev near",
     )
+
+
+def with_hosts(hosts: Path) -> list[str]:
+    """The prefix that runs a command in a mount namespace where this file is the only source of names."""
+    if subprocess.run(["unshare", "--mount", "true"]).returncode:
+        not_tested("a mount namespace cannot be created")
+    sources = hosts.with_name("nsswitch.conf")
+    sources.write_text("hosts: files\n")
+    script = 'mount --bind "$1" /etc/hosts && mount --bind "$2" /etc/nsswitch.conf && shift 2 && exec "$@"'
+    return ["unshare", "--mount", "sh", "-c", script, "sh", str(hosts), str(sources)]

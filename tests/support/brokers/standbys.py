@@ -56,6 +56,8 @@ class Broker(Standalone):
         super().__init__(folder, toml({"node": folder.name, **keys}))
         self.name = folder.name
         self.environment: dict[str, str] = {}
+        # A command that runs the broker.
+        self.wrapper: list[str] = []
         self.is_frozen = False
         self.configuration.with_suffix(".log").touch()
         if keys.get("store") and not keys.get("sql_journal"):
@@ -69,7 +71,7 @@ class Broker(Standalone):
 
     def spawn(self) -> subprocess.Popen[bytes]:
         with self.configuration.with_suffix(".log").open("ab") as log:
-            command = [str(binary()), "serve", "--config", str(self.configuration)]
+            command = [*self.wrapper, str(binary()), "serve", "--config", str(self.configuration)]
             self.process = subprocess.Popen(command, env=clean_environment() | self.environment, stdout=log, stderr=log)
         return self.process
 

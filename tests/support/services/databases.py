@@ -4,12 +4,14 @@ import contextlib
 import itertools
 import secrets
 import shutil
+import subprocess
 import tempfile
 import threading
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Self
 
+from cluster_handle import free_ports
 from database_server import DatabaseError, DatabaseServer
 from support.brokers.nodes import until
 
@@ -20,10 +22,13 @@ TABLES = ("ACTIVEMQ_ACKS", "ACTIVEMQ_BROKERS", "ACTIVEMQ_LOCK", "ACTIVEMQ_MSGS",
 class Server(DatabaseServer):
     """Runs in a temporary folder for the duration of a `with` block."""
 
-    def __init__(self, kind: str, tls: bool = False) -> None:
-        super().__init__(Path(tempfile.mkdtemp(prefix=f"replicamq-{kind}-")), kind)
+    def __init__(self, kind: str, tls: bool = False, source: Path | None = None) -> None:
+        folder = tempfile.mkdtemp(prefix=f"replicamq-{kind}-")
+        if source:
+            subprocess.run(["cp", "-a", f"{source}/.", folder], check=True)
+        super().__init__(Path(folder), kind)
         self.is_postgres = kind == "postgres"
-        self.port = int(self.create(tls=tls)["PORT"])
+        self.port = int(self.create(free_ports(1)[0], tls)["PORT"])
         # Server settings for every start.
         self.options: dict[str, str] = {}
 
@@ -34,6 +39,10 @@ class Server(DatabaseServer):
     def __exit__(self, *_: object) -> None:
         self.stop(kill=True)
         shutil.rmtree(self.folder)
+
+    def copy(self) -> "Server":
+        """A copy of this stopped server, with another port."""
+        return Server(self.kind, source=self.folder)
 
     @contextlib.contextmanager
     def stopped(self, kill: bool = False) -> Iterator[None]:
@@ -95,6 +104,10 @@ class Database:
         """Runs statements in this database as the superuser, and returns the rows."""
         return self.server.sql((f"\\connect {self.name}\n" if self.is_postgres else f"USE {self.name};\n") + statement)
 
+    def grant_everything(self) -> None:
+        grant = "ALTER USER {} SUPERUSER" if self.is_postgres else "GRANT ALL ON *.* TO {}"
+        self.server.sql(grant.format(self.user))
+
     def expire_lease(self) -> None:
         self.run("UPDATE ACTIVEMQ_LOCK SET TIME = 0")
 
@@ -113,7 +126,7 @@ class Database:
 
     @contextlib.contextmanager
     def read_only(self) -> Iterator[None]:
-        """On PostgreSQL this applies to new sessions only."""
+        """PostgreSQL enforces this for new sessions only, and the others for unprivileged users only."""
         if self.is_postgres:
             self.server.sql(f"ALTER DATABASE {self.name} SET default_transaction_read_only = on")
             yield

@@ -1,22 +1,22 @@
 //! Opens a connection to a server that accepts writes, and sets up its session.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use replicamq_config::{Address, Database, DatabaseTlsMode, Dialect};
 use sqlx::ConnectOptions;
 use sqlx::mysql::{MySqlConnectOptions, MySqlSslMode};
 use sqlx::postgres::{PgConnectOptions, PgSslMode};
-use tokio::time::timeout;
 
 use super::connection::{Connection, Driver};
-use super::error::{ErrorKind, READ_ONLY, SqlError};
+use super::error::{Cause, ErrorKind, SqlError};
 use super::guard::Guard;
+use super::primary;
 use super::relay::Relay;
+use super::rows::NameUnit;
 
-/// For each server.
+/// For each address of each server.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Multi-row statements differ by table and by their number of rows.
@@ -26,75 +26,53 @@ const STATEMENTS_CACHED: usize = 256;
 const PACKET_BYTES_MIN: u64 = 4 << 20;
 
 /// The server settings that affect the broker.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone)]
 pub(super) struct Server {
     /// MySQL's `max_allowed_packet`.
     pub(super) packet_bytes_max: Option<u64>,
+    pub(super) name_unit: NameUnit,
+    /// Tells servers apart, by whichever address they were reached.
+    pub(super) identity: String,
 }
 
-/// The servers of a database. Clones share the knowledge of which one worked last.
-#[derive(Debug, Clone)]
-pub(super) struct Hosts {
-    database: Database,
-    last_used: Arc<AtomicUsize>,
+/// How a session is opened.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Login<'a> {
+    pub(super) name: &'a str,
+    /// The server ends the session if it stays idle in a transaction for longer.
+    pub(super) idle_max: Duration,
+    /// The time for the login at one address.
+    pub(super) limit: Duration,
 }
 
-impl Hosts {
-    pub(super) fn new(database: &Database) -> Self {
-        Self {
-            database: database.clone(),
-            last_used: Arc::default(),
-        }
-    }
-}
-
-/// Tries the server that worked last and then the others in order, each for `host_timeout`. A caller that set a shorter
-/// limit on the whole call would never get past a silent server.
-///
-/// The server ends the session if it stays idle in a transaction for longer than `idle_max`.
-pub(super) async fn connect(
-    hosts: &Hosts,
-    name: &str,
-    idle_max: Duration,
-    host_timeout: Duration,
+/// Connects to `address`, or to the database's Unix socket. Fails if the server is read-only.
+pub(super) async fn log_in(
+    database: &Database,
+    server: &Address,
+    address: Option<SocketAddr>,
+    login: Login<'_>,
 ) -> Result<(Connection, Server), SqlError> {
-    let database = &hosts.database;
-    let last_used = hosts.last_used.load(Ordering::Relaxed);
-    let mut servers: Vec<_> = database.servers.iter().enumerate().collect();
-    servers[..=last_used].rotate_right(1);
-    let mut errors = Vec::new();
-    for (index, server) in servers {
-        let opened = async {
-            match database.dialect {
-                Dialect::Postgres => postgres(database, server, name, idle_max).await,
-                Dialect::MySql => mysql(database, server, idle_max).await,
+    let mut connection = match database.dialect {
+        Dialect::Postgres => postgres(database, server, address, login).await?,
+        Dialect::MySql => mysql(database, server, address, login.idle_max).await?,
+    };
+    match check_server(&mut connection).await {
+        Ok(server) => Ok((connection, server)),
+        Err(error) => {
+            if error.cause() == Cause::ReadOnly {
+                connection.close().await;
             }
-        };
-        match timeout(host_timeout, Box::pin(opened)).await {
-            Ok(Ok(opened)) => {
-                hosts.last_used.store(index, Ordering::Relaxed);
-                return Ok(opened);
-            }
-            Ok(Err(error)) => errors.push((server, error)),
-            Err(_) => errors.push((server, SqlError::timeout())),
+            Err(error)
         }
     }
-    if let [(_, error)] = &errors[..] {
-        return Err(match &database.socket {
-            Some(socket) => SqlError::new(error.kind(), format!("{}: {error}", socket.display())),
-            None => error.clone(),
-        });
+}
+
+async fn check_server(connection: &mut Connection) -> Result<Server, SqlError> {
+    primary::begin_session(connection).await?;
+    match connection.dialect() {
+        Dialect::Postgres => check_postgres(connection).await,
+        Dialect::MySql => check_mysql(connection).await,
     }
-    // The primary may be down for a moment while its replicas are read-only.
-    let may_pass = |(_, error): &(_, SqlError)| error.kind() == ErrorKind::Transient;
-    let kind = if errors.iter().any(may_pass) {
-        ErrorKind::Transient
-    } else {
-        ErrorKind::Configuration
-    };
-    let texts = errors.iter();
-    let texts = texts.map(|(server, error)| format!("{}: {error}", server.authority()));
-    Err(SqlError::new(kind, texts.collect::<Vec<_>>().join("; ")))
 }
 
 /// Ends the other sessions that were opened with `name` and marked by [`mark_session`], and so their transactions.
@@ -139,10 +117,10 @@ fn with_libpq_files(mut database: Database) -> Database {
 async fn postgres(
     database: &Database,
     server: &Address,
-    name: &str,
-    idle_max: Duration,
-) -> Result<(Connection, Server), SqlError> {
-    let relay = Relay::new(with_libpq_files(database.clone()), server)?;
+    address: Option<SocketAddr>,
+    Login { name, idle_max, .. }: Login<'_>,
+) -> Result<Connection, SqlError> {
+    let relay = Relay::new(with_libpq_files(database.clone()), server, address)?;
     let mut options = PgConnectOptions::new_without_pgpass()
         .socket(&relay.socket)
         .port(server.port)
@@ -163,10 +141,11 @@ async fn postgres(
     let driver = Driver::Postgres(guard.run(options.connect()).await?);
     let mut connection = Connection::new(driver, guard);
     // `synchronous_commit` is always set, because a session without its own value follows a reload of the server.
+    // The relay needs the warning about a cancelled wait for a standby.
     // A queue's table is often empty when a plan is made, and a cached sequential scan would stay when it fills.
     let settings = format!(
         "SET enable_seqscan = off; SET enable_bitmapscan = off; SET jit = off; SET plan_cache_mode = force_generic_plan; \
-         SET client_min_messages = error; SET default_transaction_isolation = 'read committed'; \
+         SET client_min_messages = warning; SET default_transaction_isolation = 'read committed'; \
          SET statement_timeout = 0; SET lock_timeout = 1000; SET idle_in_transaction_session_timeout = {}; \
          SELECT set_config('synchronous_commit', \
          CASE current_setting('synchronous_commit') WHEN 'remote_apply' THEN 'remote_apply' ELSE 'on' END, false)",
@@ -177,37 +156,48 @@ async fn postgres(
         let sql = "SELECT set_config('search_path', ?, false)";
         connection.query(sql, &[schema.as_str().into()]).await?;
     }
-    let sql = "SELECT current_setting('transaction_read_only'), current_setting('server_encoding')";
+    Ok(connection)
+}
+
+async fn check_postgres(connection: &mut Connection) -> Result<Server, SqlError> {
+    let sql = "SELECT CAST(EXTRACT(EPOCH FROM pg_postmaster_start_time()) AS TEXT), current_setting('server_encoding')";
     let row = connection.query_one(sql, &[]).await?;
-    if row.text(0)?.as_deref() == Some("on") {
-        return Err(SqlError::new(ErrorKind::Configuration, READ_ONLY));
-    }
-    let encoding = row.text(1)?.unwrap_or_default();
-    if !["UTF8", "SQL_ASCII"].contains(&encoding.as_str()) {
-        let text = format!(
-            "the database's encoding is {encoding}, which cannot hold every destination name: create it with ENCODING 'UTF8'"
-        );
-        return Err(SqlError::new(ErrorKind::Configuration, text));
-    }
-    Ok((connection, Server::default()))
+    let name_unit = match row.text(1)?.unwrap_or_default().as_str() {
+        "UTF8" => NameUnit::Characters,
+        "SQL_ASCII" => NameUnit::Bytes,
+        encoding => {
+            let text = format!(
+                "the database's encoding is {encoding}, which cannot hold every destination name: create it with ENCODING 'UTF8'"
+            );
+            return Err(SqlError::new(ErrorKind::Configuration, text));
+        }
+    };
+    Ok(Server {
+        packet_bytes_max: None,
+        name_unit,
+        identity: row.text(0)?.unwrap_or_default(),
+    })
 }
 
 async fn mysql(
     database: &Database,
     server: &Address,
+    address: Option<SocketAddr>,
     idle_max: Duration,
-) -> Result<(Connection, Server), SqlError> {
+) -> Result<Connection, SqlError> {
     let mut options = MySqlConnectOptions::new()
-        .host(&server.host)
         .port(server.port)
         .database(&database.name)
         .found_rows(true)
         .statement_cache_capacity(STATEMENTS_CACHED)
         .disable_statement_logging()
         .ssl_mode(MySqlSslMode::Disabled);
+    if let Some(address) = address {
+        options = options.host(&address.ip().to_string());
+    }
     // sqlx limits the lengths in MySQL's replies, so only TLS needs the relay.
     let may_encrypt = database.tls.mode != DatabaseTlsMode::Disable;
-    let relay = may_encrypt.then(|| Relay::new(database.clone(), server));
+    let relay = may_encrypt.then(|| Relay::new(database.clone(), server, address));
     let relay = relay.transpose()?;
     let relay_socket = relay.as_ref().map(|relay| &relay.socket);
     if let Some(socket) = relay_socket.or(database.socket.as_ref()) {
@@ -230,10 +220,15 @@ async fn mysql(
          wait_timeout = {idle_seconds}, net_read_timeout = {idle_seconds}"
     );
     connection.run(&settings).await?;
-    let sql = "SELECT CAST(@@read_only AS CHAR), CAST(@@max_allowed_packet AS SIGNED), CAST(@@innodb_read_only AS SIGNED)";
+    Ok(connection)
+}
+
+async fn check_mysql(connection: &mut Connection) -> Result<Server, SqlError> {
+    let sql = "SELECT CONCAT_WS(' ', @@server_id, @@hostname, @@port, @@datadir), CAST(@@max_allowed_packet AS SIGNED), \
+               CAST(@@innodb_read_only AS SIGNED)";
     let row = connection.query_one(sql, &[]).await?;
-    if !matches!(row.text(0)?.as_deref(), Some("0" | "OFF")) || row.number(2)? != 0 {
-        return Err(SqlError::new(ErrorKind::Configuration, READ_ONLY));
+    if row.number(2)? != 0 {
+        return Err(SqlError::read_only());
     }
     let packet_bytes_max = row.number(1)?;
     if packet_bytes_max < PACKET_BYTES_MIN {
@@ -242,8 +237,9 @@ async fn mysql(
         );
         return Err(SqlError::new(ErrorKind::Configuration, text));
     }
-    let server = Server {
+    Ok(Server {
         packet_bytes_max: Some(packet_bytes_max),
-    };
-    Ok((connection, server))
+        name_unit: NameUnit::Characters,
+        identity: String::from_utf8_lossy(&row.bytes(0)?).into_owned(),
+    })
 }

@@ -15,6 +15,7 @@ use sqlx::{AssertSqlSafe, Decode, Row as _};
 
 use super::error::SqlError;
 use super::guard::Guard;
+use super::primary::Primary;
 
 /// A bound value.
 #[derive(Debug, Clone)]
@@ -30,6 +31,7 @@ pub(super) enum Param {
 pub(super) struct Connection {
     driver: Driver,
     guard: Guard,
+    pub(super) primary: Primary,
 }
 
 #[derive(Debug)]
@@ -99,7 +101,11 @@ impl Param {
 
 impl Connection {
     pub(super) fn new(driver: Driver, guard: Guard) -> Self {
-        Self { driver, guard }
+        Self {
+            driver,
+            guard,
+            primary: Primary::default(),
+        }
     }
 
     pub(super) fn dialect(&self) -> Dialect {
@@ -125,6 +131,26 @@ impl Connection {
             Driver::MySql(to) => self.guard.run(sql.execute(to)).await?.rows_affected(),
         };
         Ok(())
+    }
+
+    /// Like [`Self::run`], for statements of which the last returns a row.
+    pub(super) async fn query_last(&mut self, sql: &str) -> Result<Row, SqlError> {
+        let sql = sqlx::raw_sql(AssertSqlSafe(sql));
+        let row = match &mut self.driver {
+            Driver::Postgres(to) => self
+                .guard
+                .run(sql.fetch_all(to))
+                .await?
+                .pop()
+                .map(Row::Postgres),
+            Driver::MySql(to) => self
+                .guard
+                .run(sql.fetch_all(to))
+                .await?
+                .pop()
+                .map(Row::MySql),
+        };
+        row.ok_or_else(|| sqlx::Error::RowNotFound.into())
     }
 
     /// Returns the number of rows that the statement matched.

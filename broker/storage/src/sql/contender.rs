@@ -7,21 +7,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use replicamq_quorum::{Epoch, Sequence};
+use replicamq_transport::clock;
 use tokio::sync::{mpsc, watch};
-use tokio::task::spawn_blocking;
+use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::timeout;
 
-use super::connect::{CONNECT_TIMEOUT, Hosts, Server, connect, end_session, mark_session};
+use super::connect::{CONNECT_TIMEOUT, Login, Server, end_session, mark_session};
 use super::connection::Connection;
 use super::error::{ErrorKind, SqlError};
+use super::expiry::{Expiry, Lease};
 use super::history::History;
+use super::hosts::Hosts;
 use super::journal::JournalDirectory;
 use super::lock::{LockRow, Tenure, session_name};
 use super::ranges::Ranges;
 use super::schema::Tables;
 use super::session::Session;
 use super::worker::Worker;
-use super::{QUEUE_MAX, Registry, Settings, Sql};
+use super::{QUEUE_MAX, Registry, Settings, Sql, primary, registry, survey};
+use crate::milliseconds;
 
 /// For creating the tables, and for an operator's command.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(30);
@@ -37,8 +41,10 @@ const ROW_OVERHEAD_BYTES: u64 = 512 << 10;
 pub struct Contender {
     settings: Settings,
     hosts: Hosts,
-    history: Arc<History>,
-    tables: Tables,
+    expiry: Expiry,
+    primaries: watch::Sender<Option<String>>,
+    /// Watches the other servers, from the first connection on.
+    survey: JoinSet<()>,
     /// Its tables are checked.
     connection: Option<(Connection, Server)>,
     journal: Option<JournalDirectory>,
@@ -66,11 +72,13 @@ impl fmt::Debug for Opened {
 }
 
 impl Contender {
+    /// Needs a runtime.
     pub fn new(settings: Settings) -> Self {
         Self {
-            tables: Tables::new(&settings.sql.table_prefix),
-            hosts: Hosts::new(&settings.sql.database),
-            history: Arc::default(),
+            hosts: Hosts::new(&settings.sql),
+            expiry: Expiry::new(milliseconds(settings.lease.max(registry::LIFETIME))),
+            primaries: watch::Sender::default(),
+            survey: JoinSet::new(),
             settings,
             connection: None,
             journal: None,
@@ -79,16 +87,22 @@ impl Contender {
         }
     }
 
+    /// Publishes a description whenever the database is seen to have gone back in time.
+    #[must_use]
+    pub fn reporting_to(mut self, rollback: watch::Sender<Option<String>>) -> Self {
+        self.hosts.history = Arc::new(History::new(rollback));
+        self
+    }
+
+    /// Publishes a description while several of the database's servers accept writes.
+    #[must_use]
+    pub fn reporting_primaries_to(self, primaries: watch::Sender<Option<String>>) -> Self {
+        Self { primaries, ..self }
+    }
+
     /// A registry that connects to the same server as this contender and its store.
     pub fn registry(&self) -> Registry {
         Registry::on(self.hosts.clone(), &self.settings)
-    }
-
-    /// Publishes a description each time that the database is seen to go back in time.
-    #[must_use]
-    pub fn reporting_to(mut self, rollback: watch::Sender<Option<String>>) -> Self {
-        self.history = Arc::new(History::new(rollback));
-        self
     }
 
     /// Whether the tables were found usable, and this broker's to use, at some time.
@@ -107,9 +121,12 @@ impl Contender {
             Some(connected) => connected,
             None => self.connect().await?,
         };
-        let taken = within(ATTEMPT_TIMEOUT, self.take_lease(&mut connection)).await?;
+        let endpoint = self.hosts.current();
+        let taken = self.contend(&mut connection).await;
+        let taken = taken.inspect_err(|error| self.hosts.failed(error))?;
         let Some((tenure, row)) = taken else {
-            self.connection = Some((connection, server));
+            self.connection =
+                Some((connection, server)).filter(|_| self.hosts.current() == endpoint);
             return Ok(None);
         };
         self.open((connection, &server), tenure, row)
@@ -117,52 +134,105 @@ impl Contender {
             .map(Some)
     }
 
-    async fn connect(&self) -> Result<(Connection, Server), SqlError> {
-        let Settings { sql, lease, .. } = &self.settings;
-        let name = session_name(&self.settings.process);
-        let (mut connection, server) = connect(&self.hosts, &name, *lease, CONNECT_TIMEOUT).await?;
-        let prepared = self.tables.prepare(&mut connection, sql.creates_tables);
-        within(SETUP_TIMEOUT, prepared).await?;
+    async fn connect(&mut self) -> Result<(Connection, Server), SqlError> {
+        self.expiry.interrupt();
+        let login = Login {
+            name: &session_name(&self.settings.process),
+            idle_max: self.settings.lease,
+            limit: CONNECT_TIMEOUT,
+        };
+        let (mut connection, server) = self.hosts.connect(login).await?;
+        if self.hosts.has_several() && self.survey.is_empty() {
+            let (hosts, report) = (self.hosts.clone(), self.primaries.clone());
+            self.survey.spawn(survey::watch_primaries(hosts, report));
+        }
+        let creates = self.settings.sql.creates_tables;
+        let prepared = self.hosts.tables.prepare(&mut connection, creates);
+        let prepared = within(SETUP_TIMEOUT, prepared).await;
+        prepared.inspect_err(|error| self.hosts.failed(error))?;
         Ok((connection, server))
     }
 
-    async fn take_lease(
+    /// Takes the lease unless it is held, or another writable server has later data. That server is then selected.
+    async fn contend(
         &mut self,
         to: &mut Connection,
     ) -> Result<Option<(Tenure, LockRow)>, SqlError> {
-        let seen = LockRow::peek(to, &self.tables).await?;
-        self.history.observe(seen.last_entry);
+        let (seen, lease) = within(ATTEMPT_TIMEOUT, self.read_lease(to)).await?;
         self.check_journal(&seen)?;
-        if seen.is_held {
+        if lease == Lease::Renewed {
+            // A primary that has become a replica still shows the renewals.
+            within(ATTEMPT_TIMEOUT, primary::require_writable(to)).await?;
+            self.hosts.committed();
+        }
+        if matches!(lease, Lease::Renewed | Lease::Held) {
+            self.hosts.history.observe(seen.last_entry);
             self.check_alone(&seen)?;
             self.has_reached_tables |= self.journal.is_none();
             return Ok(None);
         }
         self.has_reached_tables = true;
+        if let Some(later) = survey::later_server(&self.hosts, to).await? {
+            tracing::info!(
+                "changing to the database server {}, which has later data",
+                self.hosts.name(later)
+            );
+            self.hosts.select(later);
+            return Ok(None);
+        }
+        within(ATTEMPT_TIMEOUT, self.take_lease(to, &seen, lease)).await
+    }
+
+    async fn read_lease(&mut self, from: &mut Connection) -> Result<(LockRow, Lease), SqlError> {
+        let (tables, began_ms) = (&self.hosts.tables, clock::monotonic_ms());
+        let row = LockRow::peek(from, tables).await?;
+        let entry_ends_ms = match &row.process {
+            // This process has closed the store that held the lease.
+            Some(holder) if *holder == self.settings.process => return Ok((row, Lease::Free)),
+            Some(holder) => registry::entry_ends_ms(from, tables, holder).await?,
+            None => 0,
+        };
+        let lease = self
+            .expiry
+            .observe(&row, entry_ends_ms, (began_ms, clock::monotonic_ms()));
+        Ok((row, lease))
+    }
+
+    async fn take_lease(
+        &self,
+        to: &mut Connection,
+        seen: &LockRow,
+        lease: Lease,
+    ) -> Result<Option<(Tenure, LockRow)>, SqlError> {
         // A later release may have migrated the tables while this broker waited.
-        self.tables.check_version(to).await?;
+        self.hosts.tables.check_version(to).await?;
+        primary::require_writable(to).await?;
         // A holder that froze in a transaction still locks the row. The server's timeouts would end that later.
-        if let Some(process) = &seen.process
+        // A lease with time left may cover a large transaction, which is left to finish.
+        if lease == Lease::Free
+            && let Some(process) = &seen.process
             && let Err(error) = end_session(to, &session_name(process)).await
         {
             tracing::debug!("cannot end the previous master's database session: {error}");
         }
         let mut tenure = Tenure {
-            tables: self.tables.clone(),
+            tables: self.hosts.tables.clone(),
             process: self.settings.process.clone(),
             lease: self.settings.lease,
             epoch: seen.epoch + 1,
             last_entry: 0,
-            history: Arc::clone(&self.history),
         };
         mark_session(to, &session_name(&tenure.process)).await?;
         let holder = Some((self.settings.node.as_str(), &tenure));
         let journal = self.journal.as_ref().map(|journal| journal.id.as_str());
-        if !seen.replace(to, &self.tables, holder, journal).await? {
+        if !seen
+            .replace(to, &self.hosts.tables, holder, journal)
+            .await?
+        {
             return Ok(None);
         }
-        let row = LockRow::read(to, &self.tables).await?;
-        self.history.observe(row.last_entry);
+        let row = LockRow::read(to, &self.hosts.tables).await?;
+        self.hosts.history.observe(row.last_entry);
         tenure.last_entry = row.last_entry;
         Ok(tenure.owns(&row).then_some((tenure, row)))
     }
@@ -190,11 +260,7 @@ impl Contender {
     /// A journaled broker waits out the lease of its predecessor, but does not wait for a broker that renews it.
     fn check_alone(&mut self, row: &LockRow) -> Result<(), SqlError> {
         let lease = (row.process.clone(), row.ends_ms);
-        let is_own = row.process.as_ref() == Some(&self.settings.process);
-        if self.journal.is_none()
-            || is_own
-            || *self.first_seen.get_or_insert(lease.clone()) == lease
-        {
+        if self.journal.is_none() || *self.first_seen.get_or_insert(lease.clone()) == lease {
             return Ok(());
         }
         Err(SqlError::refusal(format!(
@@ -236,7 +302,13 @@ impl Contender {
             reports,
             journal.is_some(),
         );
-        let worker = Worker::new(session, requests, checkpoints, row.last_entry);
+        let worker = Worker::new(
+            session,
+            requests,
+            checkpoints,
+            row.last_entry,
+            server.name_unit,
+        );
         let packet_bytes_max = server.packet_bytes_max.unwrap_or(u64::MAX);
         Ok(Opened {
             storage: Sql {
@@ -267,7 +339,7 @@ pub async fn release_journal(sql: &replicamq_config::Sql) -> Result<(), SqlError
             return Ok(());
         };
         let tables = Tables::new(&sql.table_prefix);
-        if row.replace(&mut connection, &tables, None, None).await? {
+        if !row.is_held() && row.replace(&mut connection, &tables, None, None).await? {
             return Ok(());
         }
         let node = row.node.unwrap_or_default();
@@ -280,14 +352,19 @@ pub async fn release_journal(sql: &replicamq_config::Sql) -> Result<(), SqlError
 
 /// The lock row, if the tables exist.
 async fn inspect(sql: &replicamq_config::Sql) -> Result<Option<(Connection, LockRow)>, SqlError> {
-    let tables = Tables::new(&sql.table_prefix);
-    let hosts = Hosts::new(&sql.database);
-    let (mut connection, _) = connect(&hosts, "replicamq", SETUP_TIMEOUT, CONNECT_TIMEOUT).await?;
-    if !tables.check_version(&mut connection).await? {
-        return Ok(None);
+    let hosts = Hosts::new(sql);
+    let login = Login {
+        name: "replicamq",
+        idle_max: SETUP_TIMEOUT,
+        limit: CONNECT_TIMEOUT,
+    };
+    hosts.resolved().await;
+    let (mut connection, _) = hosts.connect(login).await?;
+    if let Some(later) = survey::later_server(&hosts, &mut connection).await? {
+        (connection, _) = hosts.connect_to(later, login).await?;
     }
-    let row = LockRow::peek(&mut connection, &tables).await?;
-    Ok(Some((connection, row)))
+    let row = LockRow::find(&mut connection, &hosts.tables).await?;
+    Ok(row.map(|row| (connection, row)))
 }
 
 pub(super) async fn within<T>(

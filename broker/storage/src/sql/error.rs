@@ -14,6 +14,18 @@ use sqlx::mysql::MySqlDatabaseError;
 pub struct SqlError {
     text: String,
     kind: ErrorKind,
+    cause: Cause,
+}
+
+/// What an error says about the server, for choosing the next one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Cause {
+    /// It did not respond or commit in time.
+    Stall,
+    ReadOnly,
+    /// The connection ended before the server had accepted or refused the login.
+    Handshake,
+    Other,
 }
 
 /// How a broker reacts to an error.
@@ -33,8 +45,7 @@ pub enum ErrorKind {
     NoColumn,
 }
 
-pub(super) const READ_ONLY: &str =
-    "the database server is read-only: connect to the primary server";
+const READ_ONLY: &str = "the database server is read-only: connect to the primary server";
 
 /// sqlx reports a login method that it lacks as a protocol error with one of these texts.
 const UNSUPPORTED_LOGINS: [&str; 5] = [
@@ -66,7 +77,12 @@ impl SqlError {
         Self {
             text: text.into(),
             kind,
+            cause: Cause::Other,
         }
+    }
+
+    pub(super) fn because(self, cause: Cause) -> Self {
+        Self { cause, ..self }
     }
 
     pub(super) fn refusal(text: impl Into<String>) -> Self {
@@ -75,6 +91,23 @@ impl SqlError {
 
     pub(super) fn timeout() -> Self {
         Self::new(ErrorKind::Transient, "the database did not respond in time")
+            .because(Cause::Stall)
+    }
+
+    pub(super) fn unreachable(reason: impl Display) -> Self {
+        Self::new(
+            ErrorKind::Transient,
+            format!("cannot reach the database: {reason}"),
+        )
+    }
+
+    pub(super) fn read_only() -> Self {
+        Self::new(ErrorKind::Configuration, READ_ONLY).because(Cause::ReadOnly)
+    }
+
+    pub(super) fn unreplicated() -> Self {
+        let text = "the database's wait for its synchronous replica was cancelled, so the commit does not count";
+        Self::new(ErrorKind::Transient, text).because(Cause::Stall)
     }
 
     pub(super) fn tls(cause: impl Display) -> Self {
@@ -97,6 +130,10 @@ impl SqlError {
     pub fn kind(&self) -> ErrorKind {
         self.kind
     }
+
+    pub(super) fn cause(&self) -> Cause {
+        self.cause
+    }
 }
 
 impl From<io::Error> for SqlError {
@@ -104,10 +141,7 @@ impl From<io::Error> for SqlError {
         if is_misconfiguration(&error) {
             return Self::tls(explain(&error, "sql_tls_ca"));
         }
-        Self::new(
-            ErrorKind::Transient,
-            format!("cannot reach the database: {error}"),
-        )
+        Self::unreachable(error)
     }
 }
 
@@ -129,7 +163,7 @@ impl From<sqlx::Error> for SqlError {
                     "the database asks for a login method that the broker does not support ({}): use scram-sha-256 on PostgreSQL, caching_sha2_password on MySQL, or mysql_native_password on MariaDB",
                     printable(text)
                 );
-                Self::new(ErrorKind::Configuration, text)
+                Self::new(ErrorKind::Configuration, text).because(Cause::Handshake)
             }
             sqlx::Error::Protocol(text) => Self::malformed(text),
             _ => Self::new(
@@ -183,6 +217,12 @@ fn of_server(error: &dyn sqlx::error::DatabaseError) -> SqlError {
             "the database user lacks a privilege: it needs SELECT, INSERT, UPDATE and DELETE on the broker's tables, and CREATE until they exist",
         ),
         "25006" | "1036" | "1290" | "1792" | "1836" | "1874" => misconfigured(READ_ONLY),
+        // The broker's only subquery is the test for `read_only`.
+        "1242" => return SqlError::read_only(),
+        "55P03" | "1205" => {
+            let text = format!("another database session holds a lock ({said})");
+            return SqlError::new(ErrorKind::Transient, text).because(Cause::Stall);
+        }
         "1153" => misconfigured("a statement exceeds the server's max_allowed_packet: raise it"),
         "42601" | "42704" | "1064" | "1193" | "1273" => misconfigured(
             "the server is not supported: the broker needs PostgreSQL 12, MySQL 8.0.17, MariaDB 10.3 or later",
@@ -198,5 +238,5 @@ fn of_server(error: &dyn sqlx::error::DatabaseError) -> SqlError {
             format!("database error {code}: {said}"),
         ),
     };
-    SqlError { text, kind }
+    SqlError::new(kind, text)
 }

@@ -18,6 +18,10 @@ impl History {
         }
     }
 
+    pub(super) fn last_entry(&self) -> u64 {
+        self.last_entry.load(Ordering::Relaxed)
+    }
+
     /// Takes a committed value of `LAST_ENTRY` that was read or written after the previous one. A lower value is
     /// reported once, and becomes the new reference.
     pub(super) fn observe(&self, last_entry: u64) {

@@ -1,6 +1,5 @@
 //! The row of `ACTIVEMQ_LOCK`: the lease, by the database's clock, and the fence that every write passes.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -8,15 +7,15 @@ use sha2::{Digest, Sha256};
 
 use super::connection::{Connection, Param};
 use super::error::{ErrorKind, SqlError};
-use super::history::History;
-use super::rows;
+use super::primary;
+use super::rows::NameUnit;
 use super::schema::{Table, Tables};
 
 /// The content of the lock row.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct LockRow {
-    /// Whether the lease has time left.
-    pub(super) is_held: bool,
+    /// The time that the lease has left by the database's clock.
+    pub(super) left_ms: u64,
     /// The end of the lease by the database's clock.
     pub(super) ends_ms: u64,
     /// The node that took the lease last, unless it has released it.
@@ -39,7 +38,6 @@ pub(super) struct Tenure {
     pub(super) epoch: u64,
     /// The value of `LAST_ENTRY` after the last commit that is known to have succeeded.
     pub(super) last_entry: u64,
-    pub(super) history: Arc<History>,
 }
 
 /// The name of the session in which a process writes. Every user of a server can see it, so it hides the process id,
@@ -52,6 +50,21 @@ impl LockRow {
     /// Reads the row without waiting for a transaction in progress. This is only a hint.
     pub(super) async fn peek(from: &mut Connection, tables: &Tables) -> Result<Self, SqlError> {
         Self::select(from, tables, "").await
+    }
+
+    /// Like [`Self::peek`], on a server that may lack the tables.
+    pub(super) async fn find(
+        from: &mut Connection,
+        tables: &Tables,
+    ) -> Result<Option<Self>, SqlError> {
+        if !tables.check_version(from).await? {
+            return Ok(None);
+        }
+        Self::peek(from, tables).await.map(Some)
+    }
+
+    pub(super) fn is_held(&self) -> bool {
+        self.left_ms > 0
     }
 
     /// Locks the row, so that a transaction in progress ends before it is read.
@@ -69,7 +82,7 @@ impl LockRow {
             return Err(SqlError::new(ErrorKind::Transient, text));
         };
         Ok(Self {
-            is_held: row.number(0)? > 0,
+            left_ms: row.number(0)?,
             ends_ms: row.number(7)?,
             node: row.text(1)?,
             process: row.text(2)?,
@@ -80,7 +93,7 @@ impl LockRow {
         })
     }
 
-    /// Begins the next epoch, unless the lease is held or the row has changed hands since it was read.
+    /// Begins the next epoch, unless the lease was renewed or has changed hands since it was read.
     /// Without a `holder`, which is a node and its tenure, the lease stays free.
     pub(super) async fn replace(
         &self,
@@ -92,15 +105,16 @@ impl LockRow {
         let (now, table) = (to.now(), tables.name(Table::Lock));
         let sql = format!(
             "UPDATE {table} SET TIME = {now} + ?, BROKER_NAME = ?, PROCESS_ID = ?, JOURNAL_ID = ?, EPOCH = EPOCH + 1 \
-             WHERE ID = 1 AND EPOCH = ? AND (TIME IS NULL OR TIME <= {now})"
+             WHERE ID = 1 AND EPOCH = ? AND (TIME IS NULL OR GREATEST(TIME, 0) = ?)"
         );
         let (node, tenure) = holder.unzip();
         let params = [
             tenure.map_or(Param::Int(None), Tenure::lease_ms),
-            rows::name(node),
+            NameUnit::Bytes.fit(node),
             tenure.map(|tenure| tenure.process.as_str()).into(),
             journal.into(),
             self.epoch.into(),
+            self.ends_ms.into(),
         ];
         Ok(to.execute(&sql, &params).await? == 1)
     }
@@ -112,17 +126,20 @@ impl Tenure {
     }
 
     /// The update that locks the row, renews the lease and records a transaction's last entry. It matches no row if
-    /// another broker has taken over, or if an earlier attempt of the same transaction was committed.
+    /// another broker has taken over, if an earlier attempt of the same transaction was committed, or if the database
+    /// was made read-only.
     pub(super) fn fence(
         &self,
-        now: &str,
+        on: &Connection,
         last_entry: u64,
         pending_deletes: Option<Bytes>,
     ) -> (String, Vec<Param>) {
         let sql = format!(
-            "UPDATE {} SET TIME = {now} + ?, LAST_ENTRY = ?, PENDING_DELETES = COALESCE(?, PENDING_DELETES) \
-             WHERE ID = 1 AND EPOCH = ? AND PROCESS_ID = ? AND LAST_ENTRY = ?",
-            self.tables.name(Table::Lock)
+            "UPDATE {} SET TIME = {} + ?, LAST_ENTRY = ?, PENDING_DELETES = COALESCE(?, PENDING_DELETES) \
+             WHERE ID = 1 AND EPOCH = ? AND PROCESS_ID = ? AND LAST_ENTRY = ? AND NOT {}",
+            self.tables.name(Table::Lock),
+            on.now(),
+            on.primary.is_read_only()
         );
         let params = vec![
             self.lease_ms(),
@@ -146,6 +163,7 @@ impl Tenure {
             self.tables.name(Table::Lock)
         );
         let params = [self.epoch.into(), self.process.as_str().into()];
+        primary::require_writable(to).await?;
         to.execute(&sql, &params).await.map(drop)
     }
 }

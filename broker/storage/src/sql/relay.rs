@@ -13,6 +13,7 @@ use std::convert::Infallible;
 use std::fmt;
 use std::future::pending;
 use std::io;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::pin::Pin;
 
@@ -57,14 +58,19 @@ impl fmt::Debug for Relay {
 }
 
 impl Relay {
-    /// Listens for one connection, for which sqlx must have TLS disabled.
-    pub(super) fn new(database: Database, server: &Address) -> Result<Self, SqlError> {
+    /// Listens for one connection, for which sqlx must have TLS disabled. Without an `address`, it leads to the
+    /// database's Unix socket.
+    pub(super) fn new(
+        database: Database,
+        server: &Address,
+        address: Option<SocketAddr>,
+    ) -> Result<Self, SqlError> {
         let socket = PathBuf::from(format!("\0replicamq-sql-{:032x}", rand::random::<u128>()));
         let listener = UnixListener::bind(socket_path(socket.clone(), &database, server))?;
         Ok(Self {
             socket,
             failure: None,
-            work: Some(Box::pin(carry(listener, database, server.clone()))),
+            work: Some(Box::pin(carry(listener, database, server.clone(), address))),
         })
     }
 
@@ -95,14 +101,16 @@ async fn carry(
     listener: UnixListener,
     database: Database,
     server: Address,
+    address: Option<SocketAddr>,
 ) -> Result<(), SqlError> {
     let mut driver = accept_own(listener).await?;
-    let plain: Stream = if let Some(socket) = database.socket.clone() {
-        Box::new(UnixStream::connect(socket_path(socket, &database, &server)).await?)
-    } else {
-        let stream = TcpStream::connect((server.host.as_str(), server.port)).await?;
+    let plain: Stream = if let Some(address) = address {
+        let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
         Box::new(stream)
+    } else {
+        let socket = database.socket.clone().unwrap_or_default();
+        Box::new(UnixStream::connect(socket_path(socket, &database, &server)).await?)
     };
     let unchecked: Check = |bytes| Ok(bytes.len());
     let (stream, check): (Stream, Check) = match database.dialect {

@@ -23,10 +23,43 @@ pub(super) struct TableChanges {
 pub(super) type Rows = BTreeMap<Table, TableChanges>;
 
 /// ActiveMQ's name for each stored destination, such as `queue://orders`, by the key of its record.
-#[derive(Debug, Default)]
-pub(super) struct Containers(BTreeMap<Box<[u8]>, String>);
+#[derive(Debug)]
+pub(super) struct Containers {
+    names: BTreeMap<Box<[u8]>, String>,
+    unit: NameUnit,
+}
+
+/// What the length of a column of names counts.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum NameUnit {
+    Characters,
+    /// In PostgreSQL's encoding `SQL_ASCII`.
+    Bytes,
+}
+
+impl NameUnit {
+    /// Shortens a text that would not fit its column.
+    pub(super) fn fit(self, text: Option<&str>) -> Param {
+        let mut name = Param::from(text);
+        if let Param::Text(Some(text)) = &mut name {
+            let mut starts = text.char_indices().map(|(at, _)| at);
+            let end = match self {
+                _ if text.len() <= NAME_CHARACTERS_MAX => None,
+                Self::Characters => starts.nth(NAME_CHARACTERS_MAX),
+                Self::Bytes => starts.take_while(|at| *at <= NAME_CHARACTERS_MAX).last(),
+            };
+            text.truncate(end.unwrap_or(text.len()));
+        }
+        name
+    }
+}
 
 impl Containers {
+    pub(super) fn new(unit: NameUnit) -> Self {
+        let names = BTreeMap::new();
+        Self { names, unit }
+    }
+
     /// Takes note of a record if it names a destination. `None` is a deletion.
     pub(super) fn update(&mut self, key: &[u8], value: Option<&Bytes>) {
         if !key
@@ -36,8 +69,8 @@ impl Containers {
             return;
         }
         match value.and_then(|value| summary::destination(key, value)) {
-            Some(container) => self.0.insert(key.into(), container),
-            None => self.0.remove(key),
+            Some(container) => self.names.insert(key.into(), container),
+            None => self.names.remove(key),
         };
     }
 
@@ -66,8 +99,8 @@ impl Containers {
     }
 
     fn container(&self, record: Option<&[u8; 5]>) -> Param {
-        let found = record.and_then(|record| self.0.get(&record[..]));
-        name(found.map(String::as_str))
+        let found = record.and_then(|record| self.names.get(&record[..]));
+        self.unit.fit(found.map(String::as_str))
     }
 
     fn message(&self, key: &[u8], value: &[u8]) -> [Param; 7] {
@@ -77,7 +110,7 @@ impl Containers {
         [
             number(message.map(|message| message.sequence)),
             self.container(message.map(|message| &message.destination)),
-            name(producer),
+            self.unit.fit(producer),
             number(sequence),
             number(message.map(|message| message.expires_ms)),
             number(message.map(|message| message.priority.into())),
@@ -94,8 +127,9 @@ impl Containers {
         [
             topic.clone(),
             topic,
-            name(durable.map(|durable| durable.client_id.as_str())),
-            name(durable.map(|durable| durable.name.as_str())),
+            self.unit
+                .fit(durable.map(|durable| durable.client_id.as_str())),
+            self.unit.fit(durable.map(|durable| durable.name.as_str())),
             selector.filter(|selector| !selector.is_empty()).into(),
             Param::Int(first_pending.map(|first| first - 1)),
             0.into(),
@@ -106,15 +140,6 @@ impl Containers {
 
 fn number(number: Option<u64>) -> Param {
     number.map_or(Param::Int(None), Param::from)
-}
-
-/// Shortens a text that would not fit its column.
-pub(super) fn name(text: Option<&str>) -> Param {
-    let fitted = text.map(|text| match text.char_indices().nth(NAME_CHARACTERS_MAX) {
-        Some((end, _)) => &text[..end],
-        None => text,
-    });
-    fitted.into()
 }
 
 /// An OpenWire message id is its producer's id, a colon and a number. Any other id is all producer.
@@ -135,12 +160,14 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_shortened_by_characters_and_has_no_nul() {
+    fn a_name_is_shortened_in_the_unit_of_its_column_and_has_no_nul() {
         let long = format!("\0{}", "é".repeat(2_000));
-        let Param::Text(Some(text)) = name(Some(&long)) else {
+        let fitted = [NameUnit::Characters, NameUnit::Bytes].map(|unit| unit.fit(Some(&long)));
+        let [Param::Text(Some(characters)), Param::Text(Some(bytes))] = fitted else {
             panic!("a name is a text");
         };
-        assert_eq!(text.chars().count(), NAME_CHARACTERS_MAX);
-        assert!(text.starts_with("\u{fffd}é"));
+        assert_eq!(characters.chars().count(), NAME_CHARACTERS_MAX);
+        assert_eq!(bytes.len(), NAME_CHARACTERS_MAX - 1);
+        assert!(bytes.starts_with("\u{fffd}é"));
     }
 }

@@ -8,11 +8,13 @@ use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
 use super::changes::Changes;
-use super::connect::{CONNECT_TIMEOUT, Hosts, connect, end_session, mark_session};
+use super::connect::{CONNECT_TIMEOUT, Login, end_session, mark_session};
 use super::connection::Connection;
 use super::contender::within;
-use super::error::SqlError;
+use super::error::{ErrorKind, SqlError};
+use super::hosts::Hosts;
 use super::lock::{LockRow, Tenure, session_name};
+use super::primary;
 use super::ranges::{Ranges, successor};
 use super::read::{Page, View};
 use super::rows::Rows;
@@ -111,11 +113,7 @@ impl Session {
     }
 
     async fn renew(&mut self) -> Result<(), Stop> {
-        let transaction = Transaction {
-            last_entry: self.tenure.last_entry,
-            rows: Rows::new(),
-            pending_deletes: None,
-        };
+        let transaction = Transaction::renewal(&self.tenure);
         self.change(Change::Commit(&transaction)).await
     }
 
@@ -167,13 +165,8 @@ impl Session {
             self.change(Change::Commit(&transaction)).await?;
         }
         self.tenure.last_entry = last_entry;
-        self.tenure.history.observe(last_entry);
+        self.hosts.history.observe(last_entry);
         self.pending_deletes = pending;
-        // A commit that was only read back may have been interrupted while it waited for a synchronous replica.
-        // A later commit waits for that replica again.
-        if self.renewed_ms.is_none() {
-            self.renew().await?;
-        }
         Ok(())
     }
 
@@ -196,7 +189,10 @@ impl Session {
                     return Ok(());
                 }
                 Ok(Err(reason)) => return Err(Stop::Report(Event::LockLost(reason))),
-                Err(error) => self.failed(&error).await?,
+                Err(error) => {
+                    self.hosts.failed(&error);
+                    self.failed(&error).await?;
+                }
             }
         }
     }
@@ -220,37 +216,63 @@ impl Session {
             }
         };
         let outcome = if has_passed {
-            self.renewed(began_ms);
             Ok(())
         } else {
-            let row = LockRow::read(&mut connection, &self.tenure.tables).await?;
-            self.tenure.history.observe(row.last_entry);
-            self.settle(&row, last_entry)
+            self.settle(&mut connection, last_entry).await?
         };
+        if outcome.is_ok() {
+            self.renewed(began_ms);
+        }
         self.connection = Some(connection);
         Ok(outcome)
     }
 
-    /// Explains a fence that matched no row: either an attempt whose reply was lost has committed, or the lock is lost.
-    fn settle(&self, row: &LockRow, last_entry: u64) -> Result<(), String> {
+    /// Explains a fence that matched no row: the database is read-only, an attempt whose outcome was unknown has
+    /// committed, or the lock is lost.
+    async fn settle(
+        &self,
+        to: &mut Connection,
+        last_entry: u64,
+    ) -> Result<Result<(), String>, SqlError> {
+        primary::require_writable(to).await?;
+        let row = LockRow::read(to, &self.tenure.tables).await?;
+        let is_current = |entry| self.tenure.owns(&row) && row.last_entry == entry;
+        if last_entry != self.tenure.last_entry && is_current(last_entry) {
+            // That attempt may not have reached a synchronous replica. A later commit waits for the replica again.
+            let tenure = Tenure {
+                last_entry,
+                ..self.tenure.clone()
+            };
+            if write::commit(to, &tenure, &Transaction::renewal(&tenure)).await? {
+                tracing::info!("a commit whose reply was lost had succeeded");
+                return Ok(Ok(()));
+            }
+        }
+        if is_current(last_entry) || is_current(self.tenure.last_entry) {
+            let text = "the database changed during a commit";
+            return Err(SqlError::new(ErrorKind::Transient, text));
+        }
+        self.hosts.history.observe(row.last_entry);
+        Ok(Err(self.why_lost(&row)))
+    }
+
+    fn why_lost(&self, row: &LockRow) -> String {
         let (own, found) = (self.tenure.epoch, row.epoch);
-        if self.tenure.owns(row) && row.last_entry == last_entry {
-            tracing::info!("a commit whose reply was lost had succeeded");
-            Ok(())
-        } else if found > own {
+        if found > own {
             let node = row.node.as_deref().unwrap_or("another broker");
-            Err(format!("{node} has taken the lock in epoch {found}"))
+            format!("{node} has taken the lock in epoch {found}")
         } else if found == own && row.last_entry >= self.tenure.last_entry {
-            Err("another program has changed the lock row".to_owned())
+            "another program has changed the lock row".to_owned()
         } else {
-            Err(format!(
+            format!(
                 "the database is at entry {} of epoch {found}, and had confirmed entry {} of epoch {own}",
                 row.last_entry, self.tenure.last_entry
-            ))
+            )
         }
     }
 
     fn renewed(&mut self, began_ms: u64) {
+        self.hosts.committed();
         self.renewed_ms = Some(began_ms);
         let lease_ms = milliseconds(self.tenure.lease);
         let step_ms = lease_ms / u64::from(2 * RENEWALS_PER_LEASE);
@@ -327,7 +349,12 @@ impl Session {
     async fn reconnect(&self) -> Result<Connection, SqlError> {
         let name = session_name(&self.tenure.process);
         let limit = self.operation_timeout().min(CONNECT_TIMEOUT);
-        let (mut connection, _) = connect(&self.hosts, &name, self.lease, limit).await?;
+        let login = Login {
+            name: &name,
+            idle_max: self.lease,
+            limit,
+        };
+        let (mut connection, _) = self.hosts.connect(login).await?;
         // The server may not have noticed that the previous connection is gone.
         if let Err(error) = within(limit, end_session(&mut connection, &name)).await {
             tracing::debug!("cannot end the previous database session: {error}");

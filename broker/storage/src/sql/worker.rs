@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 
 use super::changes::Changes;
 use super::journal::Checkpoints;
-use super::rows::Containers;
+use super::rows::{Containers, NameUnit};
 use super::session::{Session, Stop};
 use crate::fault::Defect;
 use crate::{Event, Fault};
@@ -72,12 +72,13 @@ impl Worker {
         commands: mpsc::Receiver<Command>,
         checkpoints: Option<Checkpoints>,
         last_entry: u64,
+        name_unit: NameUnit,
     ) -> Self {
         Self {
             session,
             commands,
             checkpoints,
-            containers: Containers::default(),
+            containers: Containers::new(name_unit),
             loads: VecDeque::new(),
             unwritten: Unwritten::default(),
             last_entry,

@@ -9,6 +9,7 @@ use replicamq_transport::clock;
 use super::connection::{Connection, Param};
 use super::error::SqlError;
 use super::lock::Tenure;
+use super::primary;
 use super::ranges::Ranges;
 use super::rows::Rows;
 use super::schema::Table;
@@ -35,6 +36,17 @@ pub(super) struct Transaction {
     pub(super) pending_deletes: Option<Bytes>,
 }
 
+impl Transaction {
+    /// Changes nothing but the lease.
+    pub(super) fn renewal(tenure: &Tenure) -> Self {
+        Self {
+            last_entry: tenure.last_entry,
+            rows: Rows::new(),
+            pending_deletes: None,
+        }
+    }
+}
+
 /// Commits the transaction. Returns false if the fence stopped it.
 pub(super) async fn commit(
     to: &mut Connection,
@@ -42,11 +54,11 @@ pub(super) async fn commit(
     transaction: &Transaction,
 ) -> Result<bool, SqlError> {
     let pending_deletes = transaction.pending_deletes.clone();
-    let (fence, params) = tenure.fence(to.now(), transaction.last_entry, pending_deletes);
-    if transaction.rows.is_empty() {
-        return Ok(to.execute(&fence, &params).await? == 1);
-    }
+    let (fence, params) = tenure.fence(to, transaction.last_entry, pending_deletes);
     if to.dialect() == Dialect::Postgres {
+        if transaction.rows.is_empty() {
+            return Ok(to.execute(&fence, &params).await? == 1);
+        }
         let (sql, params) = one_statement(tenure, &transaction.rows, &fence, params);
         return Ok(to.query_one(&sql, &params).await?.number(0)? == 1);
     }
@@ -72,13 +84,18 @@ pub(super) async fn commit(
             to.execute(&sql, &rows.concat()).await?;
         }
     }
-    to.run("COMMIT").await?;
+    primary::commit(to).await?;
     Ok(true)
 }
 
 /// Opens a transaction that has passed the fence, or returns false.
 async fn begin(to: &mut Connection, fence: &str, params: &[Param]) -> Result<bool, SqlError> {
     to.run("BEGIN").await?;
+    pass_fence(to, fence, params).await
+}
+
+/// Rolls the open transaction back if the fence matches no row.
+async fn pass_fence(to: &mut Connection, fence: &str, params: &[Param]) -> Result<bool, SqlError> {
     let has_passed = to.execute(fence, params).await? == 1;
     if !has_passed {
         to.run("ROLLBACK").await?;
@@ -145,7 +162,7 @@ pub(super) async fn sweep(
     pending: &Ranges,
 ) -> Result<Option<Ranges>, SqlError> {
     let ends_ms = clock::monotonic_ms() + SWEEP_MS;
-    let (fence, params) = tenure.fence(to.now(), tenure.last_entry, None);
+    let (fence, params) = tenure.fence(to, tenure.last_entry, None);
     if !begin(to, &fence, &params).await? {
         return Ok(None);
     }
@@ -171,9 +188,11 @@ pub(super) async fn sweep(
             break;
         }
     }
-    let (fence, params) = tenure.fence(to.now(), tenure.last_entry, Some(left.encode()));
-    to.execute(&fence, &params).await?;
-    to.run("COMMIT").await?;
+    let (fence, params) = tenure.fence(to, tenure.last_entry, Some(left.encode()));
+    if !pass_fence(to, &fence, &params).await? {
+        return Ok(None);
+    }
+    primary::commit(to).await?;
     Ok(Some(left))
 }
 

@@ -10,7 +10,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 
 use super::{Io, NO_TLS, Stream, encrypt};
-use crate::sql::error::SqlError;
+use crate::sql::error::{Cause, SqlError};
 
 /// `CLIENT_SSL`, in the second byte of the capability flags.
 const TLS_FLAG: u8 = 0x08;
@@ -35,7 +35,18 @@ pub(super) async fn log_in(
     database: &Database,
     host: &str,
 ) -> Result<Stream, SqlError> {
-    let (sequence, mut greeting) = read(&mut plain).await?;
+    let greeting = read(&mut plain).await?;
+    let handshake = respond(driver, plain, greeting, database, host).await;
+    handshake.map_err(|error| error.because(Cause::Handshake))
+}
+
+async fn respond(
+    driver: &mut UnixStream,
+    mut plain: Stream,
+    (sequence, mut greeting): (u8, Vec<u8>),
+    database: &Database,
+    host: &str,
+) -> Result<Stream, SqlError> {
     // sqlx reports an error packet, such as "too many connections", and closes.
     if greeting.first() != Some(&ERROR) && !offers_tls(&greeting)? {
         if database.tls.mode != DatabaseTlsMode::Prefer {

@@ -18,6 +18,9 @@ const OTHER_BYTES_MAX: usize = 1 << 20;
 /// The fields of a column's description after its name.
 const COLUMN_BYTES: usize = 18;
 
+/// The field of a notice that names its source file. Unlike the text, it is not translated.
+const FROM_SYNCHRONOUS_REPLICATION: &[u8] = b"Fsyncrep.c";
+
 pub(super) async fn negotiate(
     mut plain: Stream,
     tls: &DatabaseTls,
@@ -40,6 +43,8 @@ pub(super) async fn negotiate(
 
 /// The length of the complete messages at the start of `bytes`. sqlx ignores surplus bytes and several types of
 /// message, so it would take a corrupt row for a shorter or a missing one.
+///
+/// sqlx also ignores the warning that a commit has stopped waiting for its standby, so that ends the connection.
 pub(super) fn complete_messages(bytes: &[u8]) -> Result<usize, SqlError> {
     let mut rest = bytes;
     while let Some((&[kind, length @ ..], after)) = rest.split_first_chunk::<5>() {
@@ -59,6 +64,10 @@ pub(super) fn complete_messages(bytes: &[u8]) -> Result<usize, SqlError> {
         };
         if !skip_fields(kind, body).is_some_and(<[u8]>::is_empty) {
             return Err(malformed());
+        }
+        let mut fields = body.split(|byte| *byte == 0);
+        if kind == b'N' && fields.any(|field| field == FROM_SYNCHRONOUS_REPLICATION) {
+            return Err(SqlError::unreplicated());
         }
         rest = after;
     }
