@@ -4,9 +4,11 @@ from contextlib import closing
 
 import pytest
 
+from database_server import is_installed
 from load import Load
 from support.brokers.nodes import until
 from support.brokers.standbys import LONG_LEASE
+from support.lacking import not_tested
 from support.networks.traffic import numbered
 from support.services.databases import Database, Server
 from tripwire import MARKER
@@ -136,6 +138,8 @@ class Pair:
     """Two servers that begin with the same database."""
 
     def __init__(self, groups, kind):
+        if not is_installed(kind):
+            not_tested(f"{kind} is missing: run make deps")
         server = groups.beneath.enter_context(Server(kind))
         self.groups, self.first = groups, server.create_database()
 
