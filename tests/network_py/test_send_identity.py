@@ -148,20 +148,39 @@ def through_activemq(new_network):
         yield near, apache, far
 
 
-def test_only_the_first_use_of_an_id_keeps_it_on_activemq(through_activemq, queue):
-    near, apache, _ = through_activemq
+def send_twice_with_one_id(near, apache, queue, send):
+    """Restarts the broker between the sends, and returns the headers that a consumer on ActiveMQ gets."""
     worker = apache.consumer(queue)
     settle(near, apache)
-    with amqp(near) as producer:
-        producer.send(queue, "first", id="ID:order-7")
-    assert worker.take(1)[0].headers["message-id"] == "ID:order-:-2:-2:7"
+    send("first")
+    worker.take(1)
     near.counts(apache, unconfirmed=0)
     near.stop()
     near.start()
-    with amqp(near) as producer:
-        producer.send(queue, "second", id="ID:order-7")
+    send("second")
     assert remaining(worker, near, queue) == [b"second"]
-    assert worker.inbox.frames[1].headers["original-message-id"] == "ID:order-7"
+    return [frame.headers for frame in worker.inbox.frames[:2]]
+
+
+def test_only_the_first_use_of_a_stomp_id_keeps_it_on_activemq(through_activemq, queue):
+    near, apache, _ = through_activemq
+
+    def send(body):
+        near.send(queue, [body.encode()], message_id="ID:order-7")
+
+    first, second = send_twice_with_one_id(near, apache, queue, send)
+    assert first["message-id"] == "ID:order-:-2:-2:7"
+    assert second["original-message-id"] == "ID:order-7"
+
+
+def test_every_use_of_an_amqp_id_keeps_it_on_activemq(through_activemq, queue):
+    near, apache, _ = through_activemq
+
+    def send(body):
+        with amqp(near) as producer:
+            producer.send(queue, body, id="ID:order-8")
+
+    assert [it["message-id"] for it in send_twice_with_one_id(near, apache, queue, send)] == 2 * ["ID:order-8"]
 
 
 def test_parts_cross_activemq_and_return_under_their_id(through_activemq, queue, topic):

@@ -17,6 +17,7 @@ use thiserror::Error;
 
 use crate::openwire::{TEXT_BYTES_MAX, Unfit, take_schedule, text};
 use crate::plain::{self, InflateLimit, Unreadable};
+use crate::session::{is_wrapped, unwrap_for_delivery};
 use crate::transform;
 
 pub use preview::Preview;
@@ -230,21 +231,21 @@ pub fn read_within(
     chunks: Option<Bytes>,
     limit: InflateLimit,
 ) -> Result<Parts, ReadError> {
-    let body = match &message.external_body {
-        None => decode_body(message, limit)?,
+    let whole = match &message.external_body {
+        None => Cow::Borrowed(message),
         Some(external) => {
             let length = external.length;
             let chunks = chunks.filter(|chunks| chunks.len() as u64 == length);
-            decode_body(
-                &Message {
-                    body: chunks.ok_or(ReadError::BodyMissing { length })?,
-                    external_body: None,
-                    ..message.clone()
-                },
-                limit,
-            )?
+            Cow::Owned(Message {
+                body: chunks.ok_or(ReadError::BodyMissing { length })?,
+                external_body: None,
+                ..message.clone()
+            })
         }
     };
+    let unwrapped = is_wrapped(&whole).then(|| unwrap_for_delivery(&whole, limit));
+    let message = &*unwrapped.flatten().map_or(whole, Cow::Owned);
+    let body = decode_body(message, limit)?;
     let view = MessageView::new(message);
     let properties = view.properties();
     let properties = properties.map(|(name, value)| (name.into_owned(), Value::decode(value)));

@@ -73,6 +73,10 @@ pub(crate) fn is_laborious(message: &Message) -> bool {
         return message.external_body.is_some()
             || message.body.len() > transform::AT_ONCE_BYTES_MAX;
     }
+    is_slow_to_inflate(message) || amqp::message::activemq::is_slow_to_unwrap(message)
+}
+
+pub(crate) fn is_slow_to_inflate(message: &Message) -> bool {
     MessageView::new(message).is_compressed()
         && (message.body.len() > AT_ONCE_BYTES_MAX || message.external_body.is_some())
 }

@@ -43,6 +43,9 @@ use replicamq_proto::store::v1::Message;
 use crate::openwire;
 use opening::Opening;
 
+pub use crate::amqp::message::activemq::{
+    is_wrapped, unwrap_cheaply, unwrap_for_delivery, unwrapped_bytes,
+};
 pub use crate::openwire::{BridgeState, Dial};
 pub use crate::plain::{Body, InflateLimit};
 pub use crate::transform::Conversion;

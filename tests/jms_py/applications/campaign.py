@@ -73,7 +73,8 @@ class Campaign:
     def measure_references(self, applications: Sequence[Application], attempt: int) -> None:
         unknown = [each for each in applications if not self.reference_file(each, attempt).exists()]
         for batch in self.batches(unknown):
-            outcomes = self.run(batch, version6.ActiveMQ6(self.empty_folder("activemq", batch, attempt)))
+            folder = self.empty_folder("activemq", batch, attempt)
+            outcomes = self.run(batch, version6.ActiveMQ6(folder, transformer="jms"))
             for application in batch:
                 values = {scenario: asdict(outcomes[application.seed, scenario]) for scenario in SCENARIOS}
                 self.reference_file(application, attempt).write_text(json.dumps(values))

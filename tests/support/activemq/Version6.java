@@ -6,6 +6,7 @@ public final class Version6 {
     public static void main(String[] arguments) throws Exception {
         BrokerService broker = new BrokerService();
         broker.setUseJmx(false);
+        broker.setSchedulerSupport(Boolean.getBoolean("scheduler"));
         broker.setDataDirectoryFile(new File(arguments[0]));
         for (int i = 1; i < arguments.length; i++) {
             broker.addConnector(arguments[i]);

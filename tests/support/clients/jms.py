@@ -38,12 +38,13 @@ class Jms:
 
 @contextmanager
 def java_shell(
-    main: str = "replicamq.network.Shell", heap: str = "128m", arguments: Sequence[str] = ()
+    main: str = "replicamq.network.Shell", heap: str = "128m", arguments: Sequence[str] = (), libraries: str = ""
 ) -> Iterator[subprocess.Popen[str]]:
     if not shutil.which("javac"):
         not_tested("a JDK is missing: run make deps")
     compile_sources()
-    command = ["java", f"-Xmx{heap}", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", CLASS_PATH]
+    class_path = f"{libraries}:{CLASS_PATH}" if libraries else CLASS_PATH
+    command = ["java", f"-Xmx{heap}", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", class_path]
     command += [main, *arguments]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as shell:
         try:

@@ -79,10 +79,10 @@ class Peer(ABC):
 
 
 class OpenWire(Peer):
-    """ActiveMQ's Java client. `native` has the JMS header fields."""
+    """ActiveMQ's Java client, or Qpid JMS with the scheme `amqp`. `native` has the JMS header fields."""
 
-    def __init__(self, shell: subprocess.Popen[str], address: Address, options: str = "") -> None:
-        self.jms = Jms(shell, "tcp://{}:{}".format(*address) + options)
+    def __init__(self, shell: subprocess.Popen[str], address: Address, options: str = "", scheme: str = "tcp") -> None:
+        self.jms = Jms(shell, "{}://{}:{}".format(scheme, *address) + options)
 
     def subscribe(self, address: str, selector: str = "") -> None:
         self.jms("subscribe", address, selector)
@@ -90,11 +90,11 @@ class OpenWire(Peer):
     def expect_replies(self) -> None:
         self.jms("expect-replies")
 
-    def send(self, address: str, note: Note) -> None:
+    def send(self, address: str, note: Note, **fields: Any) -> None:
         kinds = {str: "text", bytes: "bytes", dict: "map", list: "stream", Serialized: "object", type(None): "empty"}
         kind = kinds[type(note.body)]
         body = note.body if kind == "map" else dict(enumerate(note.body if kind == "stream" else [note.body]))
-        parts = {"body": body, "property": note.properties, "field": {"correlation": note.correlation}}
+        parts = {"body": body, "property": note.properties, "field": {"correlation": note.correlation, **fields}}
         names = {python: java for java, python in JAVA_TYPES.items()} | {Serialized: "String"}
         words = []
         for part, values in parts.items():

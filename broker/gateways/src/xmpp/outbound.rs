@@ -10,6 +10,7 @@ use replicamq::{Connection, Consumer, Error};
 use replicamq_core::{BodyKind, Delivery, MessageView};
 use replicamq_panics::inherit;
 use replicamq_protocols::local::Preview;
+use replicamq_protocols::session::unwrap_cheaply;
 use tokio::sync::{mpsc, oneshot};
 
 use super::error::{End, StreamError};
@@ -150,6 +151,11 @@ impl Outbound<'_, '_> {
     }
 
     async fn deliver(&mut self, feed: &Feed, delivery: &Delivery) -> Result<(), End> {
+        let unwrapped = unwrap_cheaply(&delivery.message).map(|inner| Delivery {
+            message: inner.into(),
+            ..delivery.clone()
+        });
+        let delivery = unwrapped.as_ref().unwrap_or(delivery);
         let message = &*delivery.message;
         let view = MessageView::new(message);
         let header = Header::of(view);

@@ -4,6 +4,7 @@
 //! bytes and the envelope has the body section with a length of zero. Otherwise `body` has the body sections
 //! (`encoded_body`) and the envelope has none. Either way the envelope is a valid message.
 
+pub(crate) mod activemq;
 mod address;
 mod amend;
 mod body;

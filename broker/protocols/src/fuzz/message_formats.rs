@@ -1,11 +1,15 @@
-//! Any bytes as an AMQP message, as MQTT properties and as a JMS body, converted for every kind of consumer.
+//! Any bytes as an AMQP message, in ActiveMQ's wrapper, as MQTT properties and as a JMS body, converted for every kind of consumer.
 
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use replicamq_core::{Compatibility, ConnectionId, Delivery, DeliveryId, SubscriptionId};
+use replicamq_core::{
+    Compatibility, ConnectionId, Delivery, DeliveryId, PrimitiveMap, PrimitiveWriter,
+    SubscriptionId,
+};
 use replicamq_proto::store::v1::{BodyType, Format, Message};
 
+use crate::amqp::message::activemq::{self, Forwarded};
 use crate::amqp::message::{self as amqp, Incoming};
 use crate::local::{self, Preview};
 use crate::mqtt::message::{self as mqtt, Publication};
@@ -23,6 +27,7 @@ pub fn message_formats(data: &[u8]) {
         assert_eq!(again.headers, message.headers);
         convert(&message);
     }
+    through_activemq(data);
     if let Some(message) = from_mqtt(data) {
         assert!(mqtt::is_valid(&message));
         assert!(from_amqp(&to_amqp(&message)).is_some());
@@ -49,6 +54,34 @@ pub fn message_formats(data: &[u8]) {
                 ..Message::default()
             });
         }
+    }
+}
+
+/// A wrapper is understood if an AMQP producer could have sent its content, and every such message can go to ActiveMQ.
+fn through_activemq(data: &[u8]) {
+    let mut properties = PrimitiveWriter::new(1);
+    properties
+        .name(activemq::NATIVE)
+        .expect("it is short")
+        .bool(true);
+    let wrapper = Message {
+        destination: "/queue/q".to_owned(),
+        format: Format::Openwire.into(),
+        body_type: BodyType::Bytes.into(),
+        properties: properties.finish(),
+        body: Bytes::copy_from_slice(data),
+        ..Message::default()
+    };
+    let Some(inner) = activemq::unwrap_cheaply(&wrapper) else {
+        return assert!(from_amqp(data).is_none());
+    };
+    assert!(amqp::is_valid(&inner));
+    convert(&inner);
+    let forwarded = Forwarded::to_activemq(&inner, 1).message;
+    assert!(PrimitiveMap::new(&forwarded.properties).all(|entry| entry.is_ok()));
+    if activemq::is_wrapped(&forwarded) {
+        let returned = activemq::unwrap_cheaply(&forwarded).expect("the broker has wrapped it");
+        assert_eq!(returned.body, inner.body);
     }
 }
 

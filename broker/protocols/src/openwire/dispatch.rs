@@ -33,6 +33,18 @@ const REDELIVERY_DELAY: &str = "redeliveryDelay";
 /// Longer texts are of the other type.
 const SHORT_TEXT_BYTES: usize = 8_191;
 
+/// Appends a string property with its value in standard UTF-8, unless that is too long. Returns whether it did.
+pub(crate) fn put_utf8_property(name: &str, value: &str, out: &mut BytesMut) -> bool {
+    let is_short = value.len() < SHORT_TEXT_BYTES;
+    if is_short {
+        text::put_short(name, TEXT_BYTES_MAX, out);
+        out.put_u8(SHORT_TEXT);
+        out.put_uint(value.len() as u64, size_of::<u16>());
+        out.put_slice(value.as_bytes());
+    }
+    is_short
+}
+
 /// A [`MessageDispatch`] made of what the core delivers. The id of its message has the number of the
 /// delivery as its `broker_sequence_id`, which comes back with the acknowledgement.
 #[derive(Debug, Clone, Copy)]
@@ -99,6 +111,8 @@ pub(super) struct Forward<'a> {
     pub(super) broker_id: &'a str,
     pub(super) numbers: Option<TransferNumbers>,
     pub(super) message: &'a store::Message,
+    /// Whether ActiveMQ gets the message id as a text beside the send id, as from its own AMQP clients.
+    pub(super) has_amqp_id: bool,
 }
 
 /// Splits a list of served queues into OpenWire strings. An empty list has one part.
@@ -157,7 +171,7 @@ impl Encode for Forward<'_> {
     }
 
     fn write(&self, writer: &mut Writer<'_>) {
-        let keeps_id = self.numbers.is_none() && is_first_use(self.message);
+        let keeps_id = self.numbers.is_none() && !self.has_amqp_id && is_first_use(self.message);
         let id = Parts::of_send(self.message).filter(|_| !keeps_id);
         let stored = Stored {
             id: id.as_ref(),
@@ -247,6 +261,12 @@ impl<'a> Stored<'a> {
         self.forward.is_some_and(Forward::is_native)
     }
 
+    /// ActiveMQ parses the text of an id when a STOMP client acknowledges it, and fails on any other form than its own.
+    /// An AMQP id keeps its text nevertheless, because a requester must recognize it in the reply.
+    fn drops_id_text(&self) -> bool {
+        (self.forward).is_some_and(|it| it.numbers.is_none() && !it.has_amqp_id)
+    }
+
     fn write_properties(&self, writer: &mut Writer<'_>) {
         if self.is_native() {
             return writer.bytes(Some(&native::pack(self.message)));
@@ -256,7 +276,7 @@ impl<'a> Stored<'a> {
         let mut own = headers.rev().filter(|header| self.is_property(header));
         let first = own.next();
         // ActiveMQ's consumers see the send id in place of the message id.
-        let is_renamed = self.id.is_some() && self.forward.is_some_and(|it| it.numbers.is_none());
+        let is_renamed = self.id.is_some() && self.drops_id_text();
         if first.is_none() && !self.is_doubtful && !is_renamed {
             return writer.bytes(Some(typed).filter(|typed| !typed.is_empty()));
         }
@@ -341,9 +361,7 @@ impl Encode for Stored<'_> {
     fn write(&self, writer: &mut Writer<'_>) {
         let Self { message, view, .. } = self;
         let mut parts = self.id.map_or_else(|| Parts::of_message(message), |id| *id);
-        if self.forward.is_some_and(|it| it.numbers.is_none()) {
-            // ActiveMQ parses the text of an id when a STOMP client acknowledges it, and fails on
-            // any other form than its own.
+        if self.drops_id_text() {
             parts.text_view = None;
         }
         let id = StoredId {

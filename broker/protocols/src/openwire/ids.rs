@@ -125,6 +125,11 @@ impl<'a> Parts<'a> {
     }
 }
 
+/// Whether a message id has the form that OpenWire clients and ActiveMQ generate.
+pub(crate) fn is_generated_id(text: &str) -> bool {
+    Parts::native(text).is_some()
+}
+
 /// `CONNECTION:SESSION:NUMBER`, the number of a producer or a consumer. The connection may have colons, too.
 fn apart(text: &str) -> Option<(&str, i64, i64)> {
     let (session, value) = text.rsplit_once(':')?;
@@ -141,7 +146,7 @@ fn number(text: &str) -> Option<i64> {
 
 impl MessageId {
     /// The producer and sequence as a text, if they do not follow from the text of the id.
-    pub(super) fn send_id(&self) -> Option<String> {
+    pub fn send_id(&self) -> Option<String> {
         let is_separate =
             !self.text_view.is_empty() && self.producer_id.is_some() && !self.is(&self.text_view);
         is_separate.then(|| {

@@ -12,6 +12,7 @@ use thiserror::Error;
 use super::fields::headers;
 use super::write::put_back;
 use super::{Message, MessageId, MessageType};
+use crate::amqp::message::activemq::{NotUnderstood, complete_id};
 use crate::plain;
 use crate::schedule::{KNOWN, PREFIX, Unclear, Words, is_refused};
 
@@ -62,6 +63,12 @@ pub enum Unfit {
         "the message has more than {PROPERTIES_MAX} properties, including nested ones: put the data into the body"
     )]
     TooManyProperties,
+    /// It comes from ActiveMQ, and would reach AMQP consumers with the wrong body.
+    #[error(transparent)]
+    Amqp(#[from] NotUnderstood),
+    /// It comes from ActiveMQ, and would lose that part.
+    #[error("it is an advisory, whose attached command or message cannot be stored")]
+    Advisory,
     /// When it is to be delivered.
     #[error(transparent)]
     Schedule(#[from] Unclear),
@@ -137,6 +144,7 @@ impl Message {
 /// the result of [`MessageId::send_id`]. A message that returns from ActiveMQ has its message id in a property.
 pub(super) fn restore_ids(message: &mut store::Message, send_id: Option<&str>) {
     if let Some(send_id) = send_id {
+        complete_id(message);
         return set_send_id(message, send_id);
     }
     if !message.id.starts_with(SEND_ID_PREFIX) {
@@ -228,8 +236,20 @@ fn split_properties(
     ))
 }
 
+/// A map with the entries of two others.
+pub(crate) fn joined(first: &[u8], second: &[u8]) -> Bytes {
+    let [(first_count, first), (second_count, second)] = [first, second].map(|map| {
+        let (count, entries) = map.split_first_chunk().unwrap_or((&[0; 4], &[]));
+        (i32::from_be_bytes(*count).max(0), entries)
+    });
+    match first_count.saturating_add(second_count) {
+        0 => Bytes::new(),
+        count => [&count.to_be_bytes(), first, second].concat().into(),
+    }
+}
+
 /// A map without some of its entries.
-pub(super) fn without(map: &[u8], mut is_left_out: impl FnMut(Text<'_>) -> bool) -> Bytes {
+pub(crate) fn without(map: &[u8], mut is_left_out: impl FnMut(Text<'_>) -> bool) -> Bytes {
     let mut kept = BytesMut::with_capacity(map.len());
     let mut count = 0_u32;
     kept.put_u32(count);

@@ -8,6 +8,8 @@ use replicamq_core::{
 };
 use replicamq_proto::store::v1::{BodyType, ExternalBody, Message};
 
+use super::is_wrapped;
+
 /// The largest frame that is read as a whole. It leaves the stored message 1 MiB for what encoding adds.
 pub(crate) const WHOLE_FRAME_BYTES_MAX: usize = MESSAGE_BYTES_MAX - (1 << 20);
 
@@ -71,7 +73,7 @@ pub(crate) fn for_stomp(message: &Message) -> Option<Rendition> {
     let body = message.external_body.as_ref()?;
     let view = MessageView::new(message);
     match (view.content(), view.body_type()) {
-        _ if view.is_compressed() => None,
+        _ if view.is_compressed() || is_wrapped(message) => None,
         (Content::OpenWire { .. }, BodyType::Text) => {
             Some((Conversion::ToUtf8, body.converted_length))
         }

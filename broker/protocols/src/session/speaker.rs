@@ -11,6 +11,7 @@ use super::{
     Body, BridgeState, Conversion, Denied, Flow, Framing, Gap, Login, Outputs, Refusals,
     Unconverted,
 };
+use crate::amqp::message::activemq::{is_slow_to_unwrap, needs_wrapping};
 
 /// Each method has the contract of the method of [`Session`](super::Session) with the same name.
 /// The defaults suit a protocol that lacks the feature.
@@ -214,7 +215,14 @@ impl Speaker for crate::openwire::Session {
     }
 
     fn needs_inline_body(&self, message: &Message) -> bool {
-        message.encoded_body
+        message.encoded_body || self.is_bridge_to_activemq() && needs_wrapping(message)
+    }
+
+    fn laborious<'a>(&self, effect: &'a Effect) -> Option<&'a Arc<Message>> {
+        let Effect::Deliver(delivery) = effect else {
+            return None;
+        };
+        is_slow_to_unwrap(&delivery.message).then_some(&delivery.message)
     }
 
     fn wants_addresses(&self) -> bool {

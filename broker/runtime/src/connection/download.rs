@@ -130,9 +130,10 @@ impl Conversation<'_> {
         &mut self,
         message: Arc<Message>,
         conversion: Option<Conversion>,
+        held: Option<OwnedSemaphorePermit>,
     ) -> Result<Option<OwnedSemaphorePermit>, End> {
         // A connection must not wait for memory that it holds itself.
-        let mut memory = self.withheld.take().map(|it| it.memory);
+        let mut memory = held.or_else(|| self.withheld.take().map(|it| it.memory));
         loop {
             let turn = self.keeping_alive(self.budget.turn()).await?;
             let whole = self.load(&message).await?;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use replicamq_core::Effect;
-use replicamq_protocols::session::Unconverted;
+use replicamq_protocols::session::{Unconverted, is_wrapped};
 use replicamq_protocols::websocket::WebSocket;
 use replicamq_transport::clock;
 
@@ -35,15 +35,18 @@ impl Conversation<'_> {
                 {
                     continue;
                 }
+                let (mut stored, mut memory) = (None, None);
+                if let Effect::Deliver(delivery) = effect
+                    && is_wrapped(&delivery.message)
+                {
+                    stored = Some(Arc::clone(&delivery.message));
+                    memory = Box::pin(self.unwrap(effect)).await?;
+                }
                 // The client may have left it meanwhile.
-                let mut memory = match self.session.laborious(effect).cloned() {
-                    Some(message) => {
-                        let conversion = self.session.conversion(effect);
-                        Box::pin(self.convert(message, conversion)).await?
-                    }
-                    None => None,
-                };
-                let mut stored = None;
+                if let Some(message) = self.session.laborious(effect).cloned() {
+                    let conversion = self.session.conversion(effect);
+                    memory = Box::pin(self.convert(message, conversion, memory)).await?;
+                }
                 if let Some(message) = whole::message_of(effect)
                     && self.session.needs_inline_body(message)
                 {

@@ -105,11 +105,19 @@ pub(super) async fn convert(
     limit: InflateLimit,
     turn: OwnedSemaphorePermit,
 ) -> io::Result<Body> {
-    let convert = move || {
+    in_turn(turn, move || Body::within(&message, conversion, limit)).await
+}
+
+/// Does work on a blocking thread, and keeps the turn until that is finished.
+pub(super) async fn in_turn<T: Send + 'static>(
+    turn: OwnedSemaphorePermit,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> io::Result<T> {
+    let work = move || {
         let _turn = turn;
-        Body::within(&message, conversion, limit)
+        work()
     };
-    Ok(tokio::task::spawn_blocking(inherit(convert)).await?)
+    Ok(tokio::task::spawn_blocking(inherit(work)).await?)
 }
 
 /// What one connection has of it.

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use replicamq_core::network::BridgeEvent;
-use replicamq_core::{Command, Effect};
+use replicamq_core::{CHUNK_BYTES, Command, Effect};
 use replicamq_proto::store::v1::Message;
+use replicamq_protocols::session::{unwrap_cheaply, unwrap_for_delivery, unwrapped_bytes};
 use replicamq_transport::clock;
 use tokio::sync::OwnedSemaphorePermit;
 
+use super::room::in_turn;
 use super::{Conversation, End, WRITE_STALL};
 
 /// The memory of a converted body that waits for an AMQP session window.
@@ -56,6 +58,38 @@ impl Conversation<'_> {
             memory = Some(self.keeping_alive(self.budget.converted(bytes)).await?);
         }
         *message = self.load(message).await?;
+        Ok(memory)
+    }
+
+    /// Replaces ActiveMQ's wrapper in a delivery with the AMQP message inside it, and returns the memory for that.
+    /// A large one stays wrapped until the session is ready to write it.
+    pub(super) async fn unwrap(
+        &mut self,
+        effect: &mut Effect,
+    ) -> Result<Option<OwnedSemaphorePermit>, End> {
+        let is_laborious = self.session.laborious(effect).is_some();
+        let Some(message) = message_of(effect) else {
+            return Ok(None);
+        };
+        let mut memory = None;
+        let inner = if is_laborious {
+            let bytes = unwrapped_bytes(message);
+            if bytes > CHUNK_BYTES {
+                memory = match self.withheld.take() {
+                    Some(withheld) => Some(withheld.memory),
+                    None => Some(self.keeping_alive(self.budget.converted(bytes)).await?),
+                };
+            }
+            let turn = self.keeping_alive(self.budget.turn()).await?;
+            let (whole, limit) = (self.load(message).await?, self.inflate_limit);
+            let work = in_turn(turn, move || unwrap_for_delivery(&whole, limit));
+            self.keeping_alive(work).await??
+        } else {
+            unwrap_cheaply(message)
+        };
+        if let Some(inner) = inner {
+            *message = Arc::new(inner);
+        }
         Ok(memory)
     }
 

@@ -11,7 +11,9 @@ use std::time::Duration;
 use anyhow::{Context, bail};
 use replicamq_proto::archive::v1::{Entry, Target};
 use replicamq_protocols::openwire::client::{self, Range, RequestId};
-use replicamq_protocols::openwire::{ConsumerId, Message, MessageDispatch, MessageId, ProducerId};
+use replicamq_protocols::openwire::{
+    ConsumerId, Message, MessageDispatch, MessageId, ProducerId, Unfit,
+};
 use replicamq_transport::clock;
 use tokio::time::timeout;
 
@@ -264,9 +266,7 @@ impl<'a, 'p> Drain<'a, 'p> {
                 Ok(stored) => stored,
                 Err(unfit) => {
                     self.flush().await?;
-                    bail!(
-                        "message {id} cannot be moved, so consume or delete it on ActiveMQ: {unfit}"
-                    );
+                    bail!(refusal(&id, &unfit));
                 }
             };
             self.batch.entries.push(Entry {
@@ -313,6 +313,11 @@ impl<'a, 'p> Drain<'a, 'p> {
         self.sink.progress.add(moved);
         Ok(())
     }
+}
+
+/// Describes a message that stays on the source, and with it the rest of its backlog.
+pub(super) fn refusal(id: &MessageId, unfit: &Unfit) -> String {
+    format!("message {id} cannot be moved, so consume or delete it on ActiveMQ: {unfit}")
 }
 
 /// Whether a message came to ActiveMQ from ReplicaMQ.

@@ -1,13 +1,13 @@
-//! Counts the messages that a migration would move, without consuming any.
+//! Counts the messages that a migration would move and finds those that it would refuse, without consuming any.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use replicamq_protocols::openwire::Message;
-use replicamq_protocols::openwire::client::management;
+use replicamq_protocols::openwire::MessageDispatch;
+use replicamq_protocols::openwire::client::{self, management};
 
 use super::clients::unlimited_consumer;
 use super::connection::{Connection, Event, Refused, Source, unique_id};
-use super::drain::is_bridged;
+use super::drain::{is_bridged, refusal};
 use super::inventory::{Backlog, Durable, Inventory, Selection};
 use super::memory;
 use super::report::{Depth, Report, Row};
@@ -41,21 +41,27 @@ pub(super) async fn count(
     let mut browsing = source.open(&unique_id()).await?;
     for backlog in &inventory.backlogs {
         let mut row = Row::of(backlog);
-        let known = depths.get(&*backlog.destination.physical_name);
-        let depth = match (&backlog.durable, known) {
-            (None, Some(&messages)) => Ok(Depth {
-                messages,
-                is_lower_bound: false,
-            }),
-            (None, None) => count_queue(&mut browsing, backlog).await,
-            (Some(durable), _) if connected.contains(&durable.client_id) => {
+        let tally = match &backlog.durable {
+            None => {
+                let known = depths.get(&*backlog.destination.physical_name);
+                row.depth = known.map(|&messages| Depth {
+                    messages,
+                    is_lower_bound: false,
+                });
+                browse(&mut browsing, backlog).await
+            }
+            Some(durable) if connected.contains(&durable.client_id) => {
                 report.destinations.push(row);
                 continue;
             }
-            (Some(durable), _) => count_durable(source, durable, backlog).await,
+            Some(durable) => count_durable(source, durable, backlog).await,
         };
-        match depth {
-            Ok(depth) => row.depth = Some(depth),
+        match tally {
+            Ok(tally) => {
+                let may_be_cut_off = backlog.durable.is_none() && tally.messages >= BROWSE_PAGE;
+                row.depth.get_or_insert(tally.depth(may_be_cut_off));
+                row.problem = tally.first_refusal;
+            }
             Err(error) => row.problem = Some(format!("{error:#}")),
         }
         report.destinations.push(row);
@@ -99,13 +105,23 @@ pub(super) struct Tally {
     pub(super) bridged: u64,
     messages: u64,
     bytes: u64,
+    /// Describes the message at which a migration would stop.
+    first_refusal: Option<String>,
 }
 
 impl Tally {
-    fn add(&mut self, message: &Message) {
+    fn add(&mut self, dispatch: MessageDispatch) {
+        let Some(message) = dispatch.message else {
+            return;
+        };
         self.messages += 1;
-        self.bridged += u64::from(is_bridged(message));
+        self.bridged += u64::from(is_bridged(&message));
         self.bytes += u64::from(message.window_bytes().unsigned_abs());
+        if let (None, Some(destination)) = (&self.first_refusal, dispatch.destination) {
+            let id = message.message_id.clone().unwrap_or_default();
+            let unfit = client::stored(message, &destination).err();
+            self.first_refusal = unfit.map(|unfit| refusal(&id, &unfit));
+        }
     }
 
     fn is_full(&self) -> bool {
@@ -120,11 +136,6 @@ impl Tally {
     }
 }
 
-async fn count_queue(connection: &mut Connection, queue: &Backlog) -> anyhow::Result<Depth> {
-    let tally = browse(connection, queue).await?;
-    Ok(tally.depth(tally.messages >= BROWSE_PAGE))
-}
-
 pub(super) async fn browse(connection: &mut Connection, queue: &Backlog) -> anyhow::Result<Tally> {
     let (browser, _) = connection.client.subscribe(queue.browser(BROWSED_MAX))?;
     let mut tally = Tally::default();
@@ -132,10 +143,10 @@ pub(super) async fn browse(connection: &mut Connection, queue: &Backlog) -> anyh
         if let Event::Dispatch(dispatch) = connection.next().await?
             && dispatch.consumer_id.as_ref() == Some(&browser)
         {
-            let Some(message) = &dispatch.message else {
+            if dispatch.message.is_none() {
                 break;
-            };
-            tally.add(message);
+            }
+            tally.add(*dispatch);
         }
     }
     let closed = connection.client.close_consumer(&browser)?;
@@ -148,7 +159,7 @@ async fn count_durable(
     source: &Source,
     durable: &Durable,
     backlog: &Backlog,
-) -> anyhow::Result<Depth> {
+) -> anyhow::Result<Tally> {
     let mut connection = source.open(&durable.client_id).await?;
     let mut tally = Tally::default();
     let counted = async {
@@ -158,13 +169,13 @@ async fn count_durable(
             request = client.set_topic_prefetch(&consumer, BROWSED_MAX)?;
         }
         while let Some(dispatch) = connection.dispatch_before(request).await? {
-            dispatch.message.iter().for_each(|it| tally.add(it));
+            tally.add(*dispatch);
         }
         anyhow::Ok(())
     };
     let counted = counted.await;
     connection.close().await;
-    counted.map(|()| tally.depth(false))
+    counted.map(|()| tally)
 }
 
 async fn count_jobs(
@@ -184,6 +195,7 @@ async fn count_jobs(
         messages: census.selected,
         is_lower_bound: census.hidden > 0,
     });
+    row.problem = row.problem.or(census.first_refusal);
     report.destinations.push(row);
     report.note_hidden_jobs(census.hidden, selection.is_everything());
     Ok(())

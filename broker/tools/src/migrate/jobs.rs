@@ -22,7 +22,7 @@ use super::drain::Sink;
 use super::firings::Suffix;
 use super::inventory::Selection;
 use super::report::{Report, Row};
-use super::scheduler::{Census, Copy, NAMED_MAX, Scheduler, hashed};
+use super::scheduler::{Census, Copy, NAMED_MAX, Scheduler, hashed, job_refusal};
 use super::sweep::{SLOT_MS, Sweep, Window};
 use super::target::{self, BATCH_BYTES, BATCH_MESSAGES, job_identity, job_key};
 use super::time_zone;
@@ -350,7 +350,7 @@ impl<'a, 'p> JobMover<'a, 'p> {
                 });
             }
             Err(unfit) => {
-                self.row.problem = Some(format!("job {id}: {unfit}"));
+                self.row.problem = Some(job_refusal(&id, &unfit));
             }
         }
         if self.batch.len() >= BATCH_MESSAGES || self.batch_bytes >= BATCH_BYTES {

@@ -8,8 +8,10 @@ use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hasher};
 
 use replicamq_core::Cron;
-use replicamq_protocols::openwire::client::{JOB_ID, Range, RequestId, management, text_property};
-use replicamq_protocols::openwire::{ConsumerId, Destination, Message};
+use replicamq_protocols::openwire::client::{
+    BrowsedJob, JOB_ID, Range, RequestId, management, text_property,
+};
+use replicamq_protocols::openwire::{ConsumerId, Destination, Message, Unfit};
 use replicamq_transport::clock;
 
 use super::clients::unlimited_consumer;
@@ -69,11 +71,17 @@ pub(super) struct Census {
     pub(super) has_cron: bool,
     /// Some of the selected jobs whose cron expression restricts both day fields.
     pub(super) with_other_dates: BTreeSet<String>,
+    /// Describes a selected job that cannot be moved.
+    pub(super) first_refusal: Option<String>,
 }
 
 impl Census {
     fn add_selected(&mut self, copy: &Copy) {
         self.selected += 1;
+        if self.first_refusal.is_none() {
+            let unfit = BrowsedJob::new(&copy.job_id, copy.message.clone()).err();
+            self.first_refusal = unfit.map(|unfit| job_refusal(&copy.job_id, &unfit));
+        }
         let Some(cron) = copy.cron() else {
             return;
         };
@@ -92,6 +100,11 @@ impl Census {
     pub(super) fn may_share(&self, id: &str) -> bool {
         self.hidden > 0 || self.shared_ids.contains(&hashed(id))
     }
+}
+
+/// Describes a job that stays on the source.
+pub(super) fn job_refusal(id: &str, unfit: &Unfit) -> String {
+    format!("job {id} cannot be moved, so let ActiveMQ deliver it or delete it there: {unfit}")
 }
 
 pub(super) fn hashed(text: &str) -> u64 {

@@ -25,7 +25,9 @@ pub(super) struct Received {
 impl Received {
     pub(super) fn contains(&self, message: &Message, destination: &Destination) -> bool {
         let is_listed = |id: &MessageId| {
-            let wanted = fingerprint(&id.to_string(), message.timestamp, &destination.address());
+            // The text of an AMQP id need not be unique.
+            let identity = id.send_id().unwrap_or_else(|| id.to_string());
+            let wanted = fingerprint(&identity, message.timestamp, &destination.address());
             self.sorted.binary_search(&wanted).is_ok()
         };
         !self.sorted.is_empty() && message.message_id.as_ref().is_some_and(is_listed)

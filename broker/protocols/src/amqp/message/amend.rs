@@ -16,13 +16,8 @@ const EXPIRY_FIELD: usize = 8;
 
 /// Appends the properties and application properties. A section that needs no change keeps its encoding.
 pub(super) fn put_bare_properties(message: &Message, sections: &Sections<'_>, out: &mut BytesMut) {
-    let view = MessageView::new(message);
-    // The copies in a listing of the scheduler have a `scheduledTime`, and keep their schedule.
-    let was_scheduled =
-        view.header("scheduledJobId").is_some() && view.header("scheduledTime").is_none();
-    let is_replayed = view.header(replicamq_core::history::REPLAY_OF).is_some();
-    let id =
-        (is_replayed || was_scheduled && is_repeated(sections)).then(|| Id::parse(&message.id));
+    let was_scheduled = was_scheduled(message);
+    let id = replaced_id(message, sections);
     let updates_expiry = has_outdated_expiry(message, sections);
     let [_, _, properties, application] = sections.leading;
     if id.is_some() || updates_expiry {
@@ -41,6 +36,25 @@ pub(super) fn put_bare_properties(message: &Message, sections: &Sections<'_>, ou
     } else {
         out.put_slice(application);
     }
+}
+
+/// The copies in a listing of the scheduler have a `scheduledTime`, and keep their schedule.
+fn was_scheduled(message: &Message) -> bool {
+    let view = MessageView::new(message);
+    view.header("scheduledJobId").is_some() && view.header("scheduledTime").is_none()
+}
+
+fn replaced_id<'a>(message: &'a Message, sections: &Sections<'_>) -> Option<Id<'a>> {
+    let replay_of = MessageView::new(message).header(replicamq_core::history::REPLAY_OF);
+    (replay_of.is_some() || was_scheduled(message) && is_repeated(sections))
+        .then(|| Id::parse(&message.id))
+}
+
+/// The `message-id` that a consumer gets, if the producer has set one.
+pub(super) fn delivered_id<'a>(message: &'a Message, sections: &Sections<'a>) -> Option<Id<'a>> {
+    let mut fields = sections.properties;
+    let sent = Id::of(fields.field().ok()?)?;
+    Some(replaced_id(message, sections).unwrap_or(sent))
 }
 
 fn is_scheduling(name: &str) -> bool {

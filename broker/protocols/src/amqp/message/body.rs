@@ -11,7 +11,7 @@ use super::value::{Budget, elements, put_entries, put_primitive, scalar_text};
 use crate::amqp::types::{Reader, Value};
 
 /// Values in a body that is converted to a map or a stream, including nested ones.
-const VALUES_MAX: usize = 1_000_000;
+pub(super) const VALUES_MAX: usize = 1_000_000;
 
 /// The JMS message types, in the order of their codes in `x-opt-jms-msg-type`.
 pub(super) const JMS_TYPES: [BodyType; 6] = [

@@ -11,13 +11,15 @@ use replicamq_core::{
 };
 use replicamq_proto::store::v1::{BodyType, Message};
 
+use super::activemq::{FOOTER_PREFIX, OriginalEncoding, is_marker};
 use super::address::{amqp_address, type_code};
 use super::amend::put_bare_properties;
 use super::body::JMS_TYPES;
 use super::id::Id;
 use super::project::PROJECTED;
 use super::sections::{
-    ANNOTATIONS, APPLICATION_PROPERTIES, DATA, HEADER, PROPERTIES, Sections, VALUE, put_length,
+    ANNOTATIONS, APPLICATION_PROPERTIES, DATA, FOOTER, HEADER, PROPERTIES, SEQUENCE, Sections,
+    VALUE, put_length,
 };
 use super::value::put_value;
 use super::{
@@ -25,7 +27,7 @@ use super::{
     MESSAGE_TYPE, OPTIONAL, PRIORITY_DEFAULT, PRIORITY_MAX, REPLY_TO_GROUP, REPLY_TO_TYPE,
     SCHEDULING, SERIALIZED_OBJECT, content_type,
 };
-use crate::amqp::types::{Reader, Value, Writer, code};
+use crate::amqp::types::{Items, Reader, Value, Writer, code};
 use crate::duplicate_key::{DUPLICATE_KEY, RECEIVED_KEY};
 use crate::plain::{self, Body, InflateLimit, Unreadable};
 use crate::session::{Gap, Rendition, for_amqp, for_bytes};
@@ -65,14 +67,12 @@ pub(crate) fn encode(
 ) -> Result<Option<Gap>, Unreadable> {
     let message = &*delivery.message;
     let rendition = for_amqp(message).filter(|_| prepared.is_none());
-    let mut tail_bytes = 0;
-    if is_native(message) {
+    let count = delivery.redeliveries.max(delivery.redelivered.into());
+    let tail_bytes = if is_native(message) {
         let sections = Sections::parse(&message.envelope).unwrap_or_else(|_| Sections::empty());
-        let mut transport = sections.header;
-        let priority = transport.nth(1).and_then(|field| field.ok()?.integer());
-        put_header(delivery, priority, unix_ms, out);
+        put_header(message, sections.header, count, unix_ms, out);
         put_native(message, &sections, rendition, out);
-        tail_bytes = sections.footer.len();
+        sections.footer.len()
     } else {
         let body = match (prepared, rendition) {
             (Some(Body(made)), _) => made.map(Converted::Section),
@@ -84,9 +84,9 @@ pub(crate) fn encode(
         {
             return Err(reason);
         }
-        put_header(delivery, None, unix_ms, out);
-        put_converted(message, body, rendition, out);
-    }
+        put_header(message, Items::EMPTY, count, unix_ms, out);
+        put_converted(message, body, rendition, out)
+    };
     Ok(rendition.map(|(conversion, bytes)| Gap {
         message: Arc::clone(&delivery.message),
         conversion,
@@ -95,15 +95,31 @@ pub(crate) fn encode(
     }))
 }
 
-/// `sent_priority` is the producer's, which may exceed the range of JMS.
-fn put_header(delivery: &Delivery, sent_priority: Option<u8>, unix_ms: u64, out: &mut BytesMut) {
-    let message = &*delivery.message;
+/// Appends the first delivery of an AMQP message whose body is in memory.
+pub(super) fn encode_native(
+    message: &Message,
+    sections: &Sections<'_>,
+    unix_ms: u64,
+    out: &mut BytesMut,
+) {
+    put_header(message, sections.header, 0, unix_ms, out);
+    put_native(message, sections, None, out);
+}
+
+/// `sent` is the producer's header, whose priority may exceed the range of JMS. `count` is that of earlier deliveries.
+fn put_header(
+    message: &Message,
+    mut sent: Items<'_>,
+    count: u32,
+    unix_ms: u64,
+    out: &mut BytesMut,
+) {
+    let sent_priority: Option<u8> = sent.nth(1).and_then(|field| field.ok()?.integer());
     let stored = u8::try_from(message.priority).unwrap_or(PRIORITY_MAX);
     let priority = sent_priority.filter(|sent| stored == PRIORITY_MAX && *sent > stored);
     let priority = Some(priority.unwrap_or(stored)).filter(|it| *it != PRIORITY_DEFAULT);
     let ttl_ms =
         (message.expires_ms > 0).then(|| message.expires_ms.saturating_sub(unix_ms).max(1));
-    let count = delivery.redeliveries.max(delivery.redelivered.into());
     let is_durable = MessageView::new(message).is_declared_persistent();
     Writer::new(out).composite(HEADER, |fields| {
         fields
@@ -200,38 +216,37 @@ enum Converted<'a> {
     Section(Vec<u8>),
 }
 
+/// Returns the length of the footer.
 fn put_converted(
     message: &Message,
     body: Result<Converted<'_>, Unreadable>,
     rendition: Option<Rendition>,
     out: &mut BytesMut,
-) {
+) -> usize {
     let view = MessageView::new(message);
+    let was_amqp = OriginalEncoding::of(message).is_some();
     // The first of several properties with one name counts, because an AMQP map must not repeat a key.
     let mut seen = BTreeSet::new();
     let is_simple =
         |value: &Primitive<'_>| !matches!(value, Primitive::Map(_) | Primitive::List(_));
     let mut properties: Vec<_> = view.properties().collect();
     properties.retain(|(name, value)| is_simple(value) && seen.insert(name.clone()));
-    put_jms_annotations(message, &properties, out);
-    put_properties(message, &properties, out);
+    put_jms_annotations(message, &properties, was_amqp, out);
+    put_properties(message, &properties, was_amqp, out);
+    let footer = footer(&properties);
     let failure = body.as_ref().err().map(ToString::to_string);
     let added = [
         (header::ORIGINAL_DESTINATION, view.original_destination()),
         (transform::ERROR_HEADER, failure.as_deref()),
     ];
     properties.retain(|(name, _)| {
-        let is_field = [
-            header::CONTENT_TYPE,
-            CONTENT_TYPE,
-            CONTENT_ENCODING,
-            REPLY_TO_GROUP,
-        ];
+        let is_field = [CONTENT_TYPE, CONTENT_ENCODING, REPLY_TO_GROUP].contains(&&**name)
+            || name == header::CONTENT_TYPE && !was_amqp;
         let is_replaced = name == RECEIVED_KEY
             || added
                 .iter()
                 .any(|(own, value)| own == name && value.is_some());
-        !is_field.contains(&&**name) && !name.starts_with(ANNOTATION_PREFIX) && !is_replaced
+        !is_field && !is_marker(name) && !name.starts_with(ANNOTATION_PREFIX) && !is_replaced
     });
     if !properties.is_empty() || added.iter().any(|(_, value)| value.is_some()) {
         Writer::new(out)
@@ -258,6 +273,26 @@ fn put_converted(
         Ok(Converted::Section(section)) => out.put_slice(&section),
         Err(_) => drop(Writer::new(out).described(VALUE).null()),
     }
+    out.put_slice(&footer);
+    footer.len()
+}
+
+/// The footer that ActiveMQ has turned into properties, or nothing.
+fn footer(properties: &Properties<'_>) -> BytesMut {
+    let entries = properties.iter().filter_map(|(name, value)| {
+        Some((
+            name.strip_prefix(FOOTER_PREFIX)
+                .filter(|it| it.is_ascii())?,
+            value,
+        ))
+    });
+    let mut out = BytesMut::new();
+    if entries.clone().next().is_some() {
+        Writer::new(&mut out).described(FOOTER).map(|map| {
+            entries.for_each(|(name, value)| put_simple(value.clone(), map.symbol(name)));
+        });
+    }
+    out
 }
 
 fn put_simple(value: Primitive<'_>, out: &mut Writer<'_>) {
@@ -266,7 +301,13 @@ fn put_simple(value: Primitive<'_>, out: &mut Writer<'_>) {
 
 type Properties<'a> = [(Cow<'a, str>, Primitive<'a>)];
 
-fn put_jms_annotations(message: &Message, properties: &Properties<'_>, out: &mut BytesMut) {
+/// `was_amqp`: ActiveMQ has converted the message from AMQP, so only its producer can declare a type.
+fn put_jms_annotations(
+    message: &Message,
+    properties: &Properties<'_>,
+    was_amqp: bool,
+    out: &mut BytesMut,
+) {
     let view = MessageView::new(message);
     let body_type = match view.body_kind() {
         BodyKind::Empty => BodyType::Empty,
@@ -277,7 +318,9 @@ fn put_jms_annotations(message: &Message, properties: &Properties<'_>, out: &mut
         BodyKind::Object => BodyType::Object,
         BodyKind::Blob => BodyType::Text,
     };
-    let message_type = (0..).zip(JMS_TYPES).find(|(_, it)| *it == body_type);
+    let message_type = (0..)
+        .zip(JMS_TYPES)
+        .find(|(_, it)| *it == body_type && !was_amqp);
     let own = [
         (MESSAGE_TYPE, message_type.map(|(code, _)| code)),
         (DESTINATION_TYPE, Some(type_code(&message.destination))),
@@ -291,7 +334,7 @@ fn put_jms_annotations(message: &Message, properties: &Properties<'_>, out: &mut
             if let Some(name) = name.strip_prefix(ANNOTATION_PREFIX)
                 && name.is_ascii()
                 && !is_withheld(name)
-                && own.iter().all(|(own, _)| *own != name)
+                && (own.iter().all(|(own, _)| *own != name) || was_amqp && name == MESSAGE_TYPE)
             {
                 put_simple(value.clone(), map.symbol(name));
             }
@@ -299,12 +342,18 @@ fn put_jms_annotations(message: &Message, properties: &Properties<'_>, out: &mut
     });
 }
 
-fn put_properties(message: &Message, properties: &Properties<'_>, out: &mut BytesMut) {
+fn put_properties(
+    message: &Message,
+    properties: &Properties<'_>,
+    was_amqp: bool,
+    out: &mut BytesMut,
+) {
     let view = MessageView::new(message);
     let property = |name: &str| plain::text(&properties.iter().find(|(key, _)| key == name)?.1);
     let time = |unix_ms: u64| (unix_ms > 0).then(|| unix_ms.try_into().unwrap_or(i64::MAX));
     let media_type = match view.body_kind() {
         BodyKind::Object => Some(SERIALIZED_OBJECT.into()),
+        _ if was_amqp => property(CONTENT_TYPE),
         _ => content_type(view),
     };
     let (encoding, reply_group) = (property(CONTENT_ENCODING), property(REPLY_TO_GROUP));
@@ -339,12 +388,13 @@ fn put_properties(message: &Message, properties: &Properties<'_>, out: &mut Byte
     });
 }
 
-/// A text is a string in an amqp-value section, and anything else a data section.
+/// A text is a string in an amqp-value section, and anything else a data section, unless ActiveMQ has recorded another.
 fn put_payload_head(message: &Message, length: u64, out: &mut BytesMut) {
-    let (section, format) = if plain::is_utf8_text(message) {
-        (VALUE, code::STRING8)
-    } else {
-        (DATA, code::BINARY8)
+    let (section, format) = match OriginalEncoding::of(message) {
+        Some(OriginalEncoding::Data) => (DATA, code::BINARY8),
+        _ if plain::is_utf8_text(message) => (VALUE, code::STRING8),
+        Some(OriginalEncoding::Binary) => (VALUE, code::BINARY8),
+        _ => (DATA, code::BINARY8),
     };
     Writer::new(out).described(section);
     put_length(format, length, out);
@@ -352,12 +402,19 @@ fn put_payload_head(message: &Message, length: u64, out: &mut BytesMut) {
 
 fn convert(message: &Message, limit: InflateLimit) -> Result<Converted<'_>, Unreadable> {
     let view = MessageView::new(message);
+    let original = OriginalEncoding::of(message);
     let section = |value: Primitive<'_>| {
-        let mut out = BytesMut::new();
-        put_value(value, Writer::new(&mut out).described(VALUE))?;
+        let is_list = matches!(value, Primitive::List(_));
+        let is_sequence = is_list && original == Some(OriginalEncoding::Sequence);
+        let (code, mut out) = (if is_sequence { SEQUENCE } else { VALUE }, BytesMut::new());
+        put_value(value, Writer::new(&mut out).described(code))?;
         Ok(Converted::Section(out.into()))
     };
+    let is_empty = message.external_body.is_none() && message.body.is_empty();
     match view.body_kind() {
+        _ if is_empty && original == Some(OriginalEncoding::Absent) => {
+            Ok(Converted::Section(Vec::new()))
+        }
         BodyKind::Empty => section(Primitive::Null),
         BodyKind::Text if is_null_text(message) => section(Primitive::Null),
         BodyKind::Text | BodyKind::Bytes => plain::body(message, limit).map(Converted::Payload),

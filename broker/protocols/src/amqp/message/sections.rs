@@ -13,7 +13,7 @@ pub(super) const APPLICATION_PROPERTIES: u64 = 0x74;
 pub(super) const DATA: u64 = 0x75;
 pub(super) const SEQUENCE: u64 = 0x76;
 pub(super) const VALUE: u64 = 0x77;
-const FOOTER: u64 = 0x78;
+pub(super) const FOOTER: u64 = 0x78;
 
 /// The symbolic descriptors, in the order of their codes.
 const NAMES: [&str; 9] = [
@@ -129,6 +129,14 @@ impl<'a> Sections<'a> {
     /// The body, if it is exactly one string or binary.
     pub(super) fn payload(&self) -> Option<Payload<'a>> {
         Payload::at(self.body).filter(|payload| payload.rest.len() == payload.length)
+    }
+
+    /// The entries of the footer, which are not validated.
+    pub(super) fn footer_entries(&self) -> Items<'a> {
+        let value = body_sections(self.footer).next();
+        value
+            .and_then(|(_, it)| map(it).ok())
+            .unwrap_or(Items::EMPTY)
     }
 
     /// A message annotation.

@@ -14,23 +14,22 @@ use replicamq_proto::store::v1::{ExternalBody, Header};
 
 use super::id::Id;
 use super::sections::{
-    ANNOTATIONS, APPLICATION_PROPERTIES, DATA, HEADER, PROPERTIES, SEQUENCE, VALUE, entries,
+    ANNOTATIONS, APPLICATION_PROPERTIES, DATA, FOOTER, HEADER, PROPERTIES, SEQUENCE, VALUE, entries,
 };
 use super::*;
 use crate::amqp::types::{Value, Writer};
 use crate::local::{Body, Parts, tests as local};
 
-const NOW_MS: u64 = 1_000_000;
-const FOOTER: u64 = 0x78;
+pub(super) const NOW_MS: u64 = 1_000_000;
 
-fn encoded(write: impl FnOnce(&mut Writer<'_>)) -> Vec<u8> {
+pub(super) fn encoded(write: impl FnOnce(&mut Writer<'_>)) -> Vec<u8> {
     let mut out = BytesMut::new();
     write(&mut Writer::new(&mut out));
     out.to_vec()
 }
 
 /// A map with symbols as keys if it holds annotations, and otherwise with strings.
-fn texts(section: u64, pairs: &[(&str, &str)]) -> Vec<u8> {
+pub(super) fn texts(section: u64, pairs: &[(&str, &str)]) -> Vec<u8> {
     encoded(|out| {
         out.described(section).map(|map| {
             for (name, value) in pairs {
@@ -43,11 +42,11 @@ fn texts(section: u64, pairs: &[(&str, &str)]) -> Vec<u8> {
     })
 }
 
-fn value(write: impl FnOnce(&mut Writer<'_>)) -> Vec<u8> {
+pub(super) fn value(write: impl FnOnce(&mut Writer<'_>)) -> Vec<u8> {
     encoded(|out| write(out.described(VALUE)))
 }
 
-fn data(bytes: &[u8]) -> Vec<u8> {
+pub(super) fn data(bytes: &[u8]) -> Vec<u8> {
     encoded(|out| _ = out.described(DATA).binary(bytes))
 }
 
@@ -57,7 +56,7 @@ fn try_send(bytes: &[u8], target: Option<&str>) -> Result<Send, Invalid> {
     incoming.finish(target, NOW_MS, Compatibility::Native)
 }
 
-fn stored(bytes: &[u8]) -> Message {
+pub(super) fn stored(bytes: &[u8]) -> Message {
     try_send(bytes, Some("/queue/q")).unwrap().message
 }
 
@@ -79,7 +78,7 @@ const OPTIONS: Options = Options {
     is_browser: false,
 };
 
-fn delivered(message: &Message) -> BytesMut {
+pub(super) fn delivered(message: &Message) -> BytesMut {
     let mut out = BytesMut::new();
     assert!(
         encode(&delivery(message), None, NOW_MS, OPTIONS, &mut out)
@@ -90,13 +89,13 @@ fn delivered(message: &Message) -> BytesMut {
 }
 
 /// Everything after the annotations.
-fn bare(bytes: &[u8]) -> Vec<u8> {
+pub(super) fn bare(bytes: &[u8]) -> Vec<u8> {
     let sections = Sections::parse(bytes).unwrap();
     let [_, _, properties, application] = sections.leading;
     [properties, application, sections.body, sections.footer].concat()
 }
 
-fn full_properties() -> Vec<u8> {
+pub(super) fn full_properties() -> Vec<u8> {
     encoded(|out| {
         out.composite(PROPERTIES, |fields| {
             fields.ulong(7).null().string("prices").string("kind");

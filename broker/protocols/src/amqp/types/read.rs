@@ -256,6 +256,11 @@ impl<'a> Items<'a> {
         self.reader.skip().inspect_err(|_| self.left = 0)
     }
 
+    /// The encodings of the remaining elements of a list or map, up to the first malformed one.
+    pub(crate) fn raw_fields(mut self) -> impl Iterator<Item = &'a [u8]> {
+        (0..self.left).map_while(move |_| self.raw_field().ok())
+    }
+
     /// The next key and value of a map.
     pub(crate) fn entry(&mut self) -> Result<Option<(Value<'a>, Value<'a>)>, DecodeError> {
         let key = self.next().transpose()?;

@@ -4,10 +4,11 @@ use replicamq_core::header::USER_ID;
 use replicamq_core::{Compatibility, PrimitiveMap, Repeat, Schedule};
 use replicamq_proto::store::v1::{self as store, Header};
 
+use crate::amqp::message::activemq::unwrap;
 use crate::openwire::store::restore_ids;
 use crate::openwire::store::{PROPERTIES_MAX, without};
 use crate::openwire::{Destination, Message, MessageId, Unfit};
-use crate::plain;
+use crate::plain::{self, InflateLimit};
 
 /// The property that names the job of a scheduled message.
 pub const JOB_ID: &str = "scheduledJobId";
@@ -27,6 +28,9 @@ pub fn text_property(message: &Message, name: &str) -> Option<String> {
 /// A message as it was stored in `destination`. Unlike a new message, it keeps its authenticated user,
 /// its arrival time and all properties, including any that would schedule it.
 pub fn stored(mut message: Message, destination: &Destination) -> Result<store::Message, Unfit> {
+    if message.data_structure.is_some() {
+        return Err(Unfit::Advisory);
+    }
     let properties = message.marshalled_properties.take().unwrap_or_default();
     let mut map = PrimitiveMap::new(&properties);
     if map.has_more_than(PROPERTIES_MAX) {
@@ -45,7 +49,11 @@ pub fn stored(mut message: Message, destination: &Destination) -> Result<store::
         name: USER_ID.to_owned(),
         value,
     }));
-    Ok(stored)
+    unwrapped(stored)
+}
+
+fn unwrapped(message: store::Message) -> Result<store::Message, Unfit> {
+    Ok(unwrap(&message, InflateLimit::DEFAULT)?.unwrap_or(message))
 }
 
 /// A scheduled job, from the copy that ActiveMQ sends to a browser.
@@ -91,7 +99,7 @@ impl BrowsedJob {
             schedule.cron = None;
         }
         Ok(Self {
-            message,
+            message: unwrapped(message)?,
             schedule,
             first_due_ms,
         })

@@ -115,6 +115,10 @@ impl Session {
         self.bridging.as_ref().map(|bridging| &bridging.state)
     }
 
+    pub(crate) fn is_bridge_to_activemq(&self) -> bool {
+        (self.bridging.as_ref()).is_some_and(|bridging| !bridging.bridge.remote.is_replicamq)
+    }
+
     /// Runs `work` with the bridge's state beside the session's. Nothing happens unless it is a bridge.
     fn with_bridge<T: Default>(&mut self, work: impl FnOnce(&mut Self, &mut Bridging) -> T) -> T {
         let Some(mut bridging) = self.bridging.take() else {

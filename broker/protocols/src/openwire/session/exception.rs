@@ -120,6 +120,8 @@ impl From<Unfit> for Exception {
             | Unfit::Properties(_)
             | Unfit::TooManyProperties
             | Unfit::Schedule(_)
+            | Unfit::Amqp(_)
+            | Unfit::Advisory
             | Unfit::Unknown { .. } => Class::Jms,
         };
         Self::new(class, unfit.to_string())

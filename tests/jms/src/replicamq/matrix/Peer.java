@@ -15,6 +15,7 @@ import java.util.List;
 import java.util.Map;
 import javax.jms.BytesMessage;
 import javax.jms.Connection;
+import javax.jms.ConnectionFactory;
 import javax.jms.Destination;
 import javax.jms.JMSException;
 import javax.jms.MapMessage;
@@ -23,6 +24,7 @@ import javax.jms.MessageConsumer;
 import javax.jms.MessageEOFException;
 import javax.jms.MessageProducer;
 import javax.jms.ObjectMessage;
+import javax.jms.Queue;
 import javax.jms.Session;
 import javax.jms.StreamMessage;
 import javax.jms.TextMessage;
@@ -44,8 +46,12 @@ public final class Peer {
     private Destination replies;
     private Message last;
 
-    private Peer(String url) throws JMSException {
-        connection = new ActiveMQConnectionFactory(url).createConnection();
+    private Peer(String url) throws JMSException, ReflectiveOperationException {
+        // Qpid JMS is on the class path only for the tests that use it.
+        ConnectionFactory factory = url.startsWith("amqp:")
+                ? (ConnectionFactory) Class.forName("org.apache.qpid.jms.JmsConnectionFactory").getConstructor(String.class).newInstance(url)
+                : new ActiveMQConnectionFactory(url);
+        connection = factory.createConnection();
         session = connection.createSession(false, Session.AUTO_ACKNOWLEDGE);
         producer = session.createProducer(null);
         connection.start();
@@ -84,8 +90,12 @@ public final class Peer {
             }
             case "send" -> {
                 Message message = build(Arrays.copyOfRange(words, 1, words.length));
-                message.setJMSReplyTo(replies);
+                if (replies != null) {
+                    message.setJMSReplyTo(replies);
+                }
                 producer.send(destination(words[0]), message);
+                producer.setPriority(Message.DEFAULT_PRIORITY);
+                producer.setTimeToLive(Message.DEFAULT_TIME_TO_LIVE);
             }
             case "reply" -> {
                 Message reply = session.createTextMessage(words[0]);
@@ -125,7 +135,7 @@ public final class Peer {
             if (parts[0].equals("property")) {
                 message.setObjectProperty(parts[1], value);
             } else if (parts[0].equals("field")) {
-                message.setJMSCorrelationID((String) value);
+                setField(message, parts[1], value);
             } else if (message instanceof TextMessage text) {
                 text.setText((String) value);
             } else if (message instanceof BytesMessage bytes) {
@@ -139,6 +149,17 @@ public final class Peer {
             }
         }
         return message;
+    }
+
+    private void setField(Message message, String name, Object value) throws JMSException {
+        switch (name) {
+            case "correlation" -> message.setJMSCorrelationID((String) value);
+            case "type" -> message.setJMSType((String) value);
+            case "reply_to" -> message.setJMSReplyTo(destination((String) value));
+            case "priority" -> producer.setPriority(((Long) value).intValue());
+            case "ttl_ms" -> producer.setTimeToLive((Long) value);
+            default -> throw new IllegalArgumentException(name);
+        }
     }
 
     private static String describe(Message message) throws JMSException {
@@ -174,6 +195,7 @@ public final class Peer {
         words.add(word("field", "correlation", message.getJMSCorrelationID()));
         words.add(word("field", "id", message.getJMSMessageID()));
         words.add(word("field", "type", message.getJMSType()));
+        words.add(word("field", "reply_to", message.getJMSReplyTo() instanceof Queue queue ? queue.getQueueName() : null));
         words.add(word("field", "priority", message.getJMSPriority()));
         words.add(word("field", "expiration", message.getJMSExpiration()));
         words.add(word("field", "mode", message.getJMSDeliveryMode()));

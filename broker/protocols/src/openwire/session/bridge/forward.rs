@@ -8,6 +8,7 @@ use replicamq_core::provenance::{ALL_QUEUES, set_served_queues};
 use replicamq_proto::store::v1 as store;
 
 use super::{Bridging, for_core, path_of};
+use crate::amqp::message::activemq::{Forwarded, is_slow_to_unwrap, unwrap};
 use crate::openwire::dispatch::Forward;
 use crate::openwire::session::exception::Exception;
 use crate::openwire::session::{Answer, Failure, Session, wanted};
@@ -23,12 +24,19 @@ impl Session {
         write: &mut BytesMut,
     ) {
         let base = bridging.next_command(true);
+        let is_replicamq = bridging.bridge.remote.is_replicamq;
+        let forwarded = if is_replicamq {
+            Forwarded::unchanged(message)
+        } else {
+            Forwarded::to_activemq(message, self.unix_ms)
+        };
         let forward = Forward {
             base,
             producer: &bridging.producer,
             broker_id: &self.config.openwire.broker_id,
-            numbers: bridging.bridge.remote.is_replicamq.then_some(numbers),
-            message,
+            numbers: is_replicamq.then_some(numbers),
+            message: &forwarded.message,
+            has_amqp_id: forwarded.has_amqp_id,
         };
         let (number, rendition) = (numbers.number, forward.rendition());
         match self.encoder.encode(&forward, write) {
@@ -74,14 +82,22 @@ impl Session {
         if numbers.is_some() && message.destination.starts_with("/topic/") {
             set_served_queues(&mut message, served.as_deref().unwrap_or(ALL_QUEUES));
         }
+        let mut message = store::Message {
+            destination: destination.unwrap_or_default(),
+            broker_path,
+            was_delivered,
+            implicitly_persistent,
+            ..message
+        };
+        // Any other wrapper is stored as it is.
+        if numbers.is_none()
+            && !is_slow_to_unwrap(&message)
+            && let Ok(Some(inner)) = unwrap(&message, self.config.inflate_limit)
+        {
+            message = inner;
+        }
         out.commands.push(for_core(BridgeCommand::Receive {
-            message: store::Message {
-                destination: destination.unwrap_or_default(),
-                broker_path,
-                was_delivered,
-                implicitly_persistent,
-                ..message
-            },
+            message,
             numbers,
             receipt: Some(self.owed.push(Answer::Done(request))),
         }));
