@@ -14,7 +14,8 @@ ZONES = {
     "Europe/Oslo": "CET-1CEST,M3.5.0,M10.5.0/3",
     "America/New_York": "EST5EDT,M3.2.0,M11.1.0",
     "Australia/Adelaide": "ACST-9:30ACDT,M10.1.0,M4.1.0/3",
-    "Asia/Shanghai": "CST-8",
+    # More zones have this rule than Shanghai's equivalent `CST-8`.
+    "Asia/Shanghai": "<+08>-8",
     "Pacific/Kiritimati": "<+14>-14",
 }
 LINES = ("0 6 1 1 *", "0 6 15 * 5")
@@ -27,8 +28,10 @@ def test_a_moved_cron_job_keeps_the_zone_of_activemq(tmp_path, monkeypatch, zone
         with monkeypatch.context() as patch:
             patch.setenv("JAVA_TOOL_OPTIONS", f"-Duser.timezone={zone}")
             network.start()
+        client = old.client()
         for line in LINES:
-            old.client().send("/queue/reports", "x", AMQ_SCHEDULED_CRON=line)
+            # `client.send` would replace the underscores in the header's name.
+            client.with_receipt(client.connection.send, "/queue/reports", "x", headers={"AMQ_SCHEDULED_CRON": line})
         old.close_clients()
 
         for run in (Migration(old, new, "--dry-run").finish(), Migration(old, new).finish()):
