@@ -160,8 +160,8 @@ groups:
         # `increase` misses what a process has discarded before its first scrape.
         expr: >-
           sum by (job, reason) (
-          increase(replicamq_discarded_total{reason=~"expired|rejected|slow_subscriber|temporary_gone|producer_gone|refused|failover|too_large"}[10m]) > 0
-          or replicamq_discarded_total{reason=~"expired|rejected|slow_subscriber|temporary_gone|producer_gone|refused|failover|too_large"} > 0
+          increase(replicamq_discarded_total{reason=~"expired|rejected|slow_subscriber|temporary_gone|producer_gone|refused|failover|too_large|lost|body_lost"}[10m]) > 0
+          or replicamq_discarded_total{reason=~"expired|rejected|slow_subscriber|temporary_gone|producer_gone|refused|failover|too_large|lost|body_lost"} > 0
           and on (job, instance) time() - replicamq_start_time_seconds < 600)
         labels: {severity: warning}
         annotations:

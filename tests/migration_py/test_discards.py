@@ -266,6 +266,8 @@ ON_REQUEST = [
     duplicate,
 ]
 NOT_DISCARDS = {"acknowledged", "forwarded", "moved", "dead_lettered"}
+# test_salvage.py has their scenario, which damages the store.
+AFTER_A_SALVAGE = {"lost", "body_lost"}
 # The rows of the differences page for defaults that discard where ActiveMQ does not.
 DIFFERENCES = {
     producer_gone: "A send that flow control blocks when its connection ends",
@@ -308,6 +310,7 @@ def test_every_reason_has_a_scenario_and_every_difference_is_documented(replicam
     section = (DOCS / "monitoring.md").read_text().split("## Discarded messages")[1].split("\n## ")[0]
     documented = set(re.findall(r"^\| `(\w+)`", section, re.MULTILINE))
     assert documented == {it["reason"] for it in replicamq.broker.get("/api/v1/status").json()["removed"]}
-    assert documented - NOT_DISCARDS == set(replicamq.discarded()) == {scenario.__name__ for scenario in SCENARIOS}
+    tested = {scenario.__name__ for scenario in SCENARIOS} | AFTER_A_SALVAGE
+    assert documented - NOT_DISCARDS == set(replicamq.discarded()) == tested
     page = (DOCS / "activemq-differences.md").read_text()
     assert [row for row in DIFFERENCES.values() if f"\n| {row}" not in page] == []

@@ -75,6 +75,7 @@ mod network;
 mod outbound;
 mod quota;
 mod reconfigure;
+mod salvage;
 mod site;
 mod subscriptions;
 mod transactions;
@@ -88,6 +89,7 @@ pub use admin::status::{DestinationDetails, DestinationStatus, DurableStatus};
 pub use boot::{Boot, BootError};
 pub(crate) use classify::owed;
 pub use outbound::dead_letter::{DEAD_LETTER_COPY, DEAD_LETTER_HEADERS};
+pub use salvage::{Losses, Recount, RecountStep};
 
 /// What a master does for clients. Lives as long as one mastership: a new
 /// master builds its own from the store.

@@ -49,6 +49,7 @@
 //! | `K` | nothing | the last write stamp, if the broker has had a standby site | `stamp.rs` |
 //! | `G` | nothing | nothing: a forced promotion awaits its first broker | `site.rs` |
 //! | `Y`, `Z` | see `broker/site` | a site's own records, and its staged snapshot | `site.rs` |
+//! | `Y` | `u`, or `v` and a salvage's id | nothing: a recount is requested, or complete | `salvage.rs` |
 //! | `V` | nothing | u32: the format of all this; a store without it has format 1 | `format.rs` |
 //!
 //! Records, marks, failures, slots, pages and branches are read completely when a mastership begins;
@@ -76,6 +77,7 @@ pub(crate) mod network;
 pub(crate) mod parked;
 pub(crate) mod queue;
 pub(crate) mod restore;
+pub(crate) mod salvage;
 pub(crate) mod schedule;
 pub mod site;
 pub(crate) mod staged;

@@ -44,7 +44,7 @@ pub use api::team::Team;
 pub use api::{admin, command::DurableRequest, effect::DurableTerms, history, jms, mqtt, network};
 pub use broker::{
     Boot, BootError, Broker, DEAD_LETTER_COPY, DEAD_LETTER_HEADERS, DestinationDetails,
-    DestinationStatus, DurableStatus, unreplicated,
+    DestinationStatus, DurableStatus, Losses, Recount, RecountStep, unreplicated,
 };
 pub use compatibility::{Compatibility, Difference};
 pub use keyspace::body::CHUNK_BYTES;

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use replicamq_core::admin::StoredDefinitions;
-use replicamq_core::{BootError, Broker, Limits, LoadRequest, Permissions, Policies};
+use replicamq_core::{BootError, Broker, Limits, LoadRequest, Losses, Permissions, Policies};
 
 const PAGE_PAIRS_MAX: usize = 10_000;
 
@@ -17,6 +17,8 @@ pub(crate) struct Boot {
     broker: replicamq_core::Boot,
     /// The rules with which the broker is being built, once that has begun.
     rules: Option<(Policies, Permissions)>,
+    /// What the recount has found.
+    losses: Losses,
 }
 
 pub(crate) enum Step {
@@ -26,13 +28,14 @@ pub(crate) enum Step {
 }
 
 impl Boot {
-    pub(crate) fn new(limits: Limits) -> Self {
+    pub(crate) fn new(limits: Limits, losses: Losses) -> Self {
         let mut ranges = Broker::boot_ranges();
         ranges.reverse();
         Self {
             ranges,
             broker: replicamq_core::Boot::new(limits),
             rules: None,
+            losses,
         }
     }
 
@@ -92,7 +95,7 @@ impl Boot {
             }
             Some(rules) if rules.0 == limits.policies && rules.1 == limits.permissions => {}
             Some(_) => {
-                *self = Self::new(limits.clone());
+                *self = Self::new(limits.clone(), std::mem::take(&mut self.losses));
                 return Ok(self.next());
             }
         }
@@ -110,7 +113,9 @@ impl Boot {
     }
 
     pub(crate) fn finish(self, epoch: u64) -> Result<Broker, BootError> {
-        self.broker.finish(epoch)
+        let mut broker = self.broker.finish(epoch)?;
+        self.losses.count_in(&mut broker);
+        Ok(broker)
     }
 }
 

@@ -7,6 +7,7 @@ mod disk;
 mod format;
 mod handover;
 mod reconfigure;
+mod recount;
 mod site;
 #[cfg(test)]
 mod tests;
@@ -57,6 +58,8 @@ pub struct Config {
 enum Service {
     /// Not master, or the site does not serve: no clients.
     Closed,
+    /// Master; the store is checked, and repaired if it was salvaged.
+    Recounting(Box<recount::Recounting>),
     /// Master; the broker is being built.
     Booting { epoch: Epoch, boot: Box<Boot> },
     /// Master, with clients.
@@ -118,6 +121,8 @@ pub struct Node {
     disk_shortage: Option<replicamq_core::DiskShortage>,
     /// See [`Node::set_disk_low`].
     is_disk_low: bool,
+    /// See [`Node::set_salvage_id`].
+    salvage_id: Option<Vec<u8>>,
     quorum_effects: Vec<replicamq_quorum::Effect>,
     broker_effects: Vec<replicamq_core::Effect>,
 }
@@ -141,6 +146,7 @@ impl Node {
             enforced: Some(StoredDefinitions::default()),
             disk_shortage: None,
             is_disk_low: false,
+            salvage_id: None,
             quorum_effects: Vec::new(),
             broker_effects: Vec::new(),
         }
@@ -189,6 +195,7 @@ impl Node {
                 self.propose_if_large(now, effects);
             }
         }
+        self.continue_recount(now, effects);
         self.catch_up(now);
         self.pass_on(effects);
         self.drive_site(now, effects);
@@ -242,7 +249,7 @@ impl Node {
     pub fn answers_owed(&self) -> usize {
         match &self.service {
             Service::Open(open) => open.broker.owes(),
-            Service::Closed | Service::Booting { .. } => 0,
+            Service::Closed | Service::Recounting(_) | Service::Booting { .. } => 0,
         }
     }
 
@@ -449,7 +456,9 @@ impl Node {
                 Service::Booting { epoch, boot } => boot
                     .finish(self.site.broker_epoch())
                     .map(|broker| (epoch, broker)),
-                Service::Closed | Service::Open(_) => unreachable!("only a boot is done"),
+                Service::Closed | Service::Recounting(_) | Service::Open(_) => {
+                    unreachable!("only a boot is done")
+                }
             },
             Err(error) => Err(error),
         };
@@ -490,6 +499,7 @@ impl Node {
         page.token &= (1 << TOKEN_BITS) - 1;
         match &mut self.service {
             Service::Closed => {}
+            Service::Recounting(state) => state.loaded(page, effects),
             Service::Booting { boot, .. } => {
                 let step = boot.loaded(page.pairs, page.more);
                 self.boot_step(step, effects);

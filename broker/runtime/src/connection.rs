@@ -141,7 +141,7 @@ enum End {
     #[error("its login was revoked")]
     Revoked,
     #[error(
-        "the body of a delivered message is missing from the store; purge the message if this repeats"
+        "the body of a delivered message is missing from the store; restart this node, so that the next master removes such messages"
     )]
     BodyMissing,
 }

@@ -116,6 +116,9 @@ pub trait Replica {
     /// `replay` or `load`.
     fn is_log_only(&self) -> bool;
 
+    /// Identifies the last salvage of this copy, or of the one from which it was made.
+    fn salvage_id(&self) -> Option<&[u8]>;
+
     /// Whether the corruption that a scrub found is confined to applied log entries. Reopening this copy removes it.
     fn has_damaged_prefix(&self) -> bool;
 

@@ -134,6 +134,10 @@ impl Replica for Replicated {
         self.store.is_log_only()
     }
 
+    fn salvage_id(&self) -> Option<&[u8]> {
+        self.store.salvage_id()
+    }
+
     fn has_damaged_prefix(&self) -> bool {
         self.store.has_damaged_prefix()
     }

@@ -39,6 +39,7 @@ pub struct Store {
     pub(crate) directory: Arc<Directory>,
     /// `None` if it was opened with its log alone.
     pub(crate) table: Option<Arc<Table>>,
+    salvage_id: Option<Vec<u8>>,
     pub(crate) index: Arc<Index>,
     progress: Arc<Progress>,
     notify: Notify,
@@ -179,6 +180,11 @@ impl Store {
     /// Whether it was opened with its log alone. It then applies nothing, and answers no reads.
     pub fn is_log_only(&self) -> bool {
         self.table.is_none()
+    }
+
+    /// Identifies the last salvage of this store, or of the one from which it was copied.
+    pub fn salvage_id(&self) -> Option<&[u8]> {
+        self.salvage_id.as_deref()
     }
 
     /// Pauses compaction and reads all tables at full speed. Damage is reported by [`StoreEvent::Rotten`].

@@ -28,7 +28,8 @@ use crate::{CheckpointError, FatalError, Load, Options, files};
 const META: &str = "meta";
 const APPLIED_KEY: &[u8] = b"applied";
 const HISTORY_KEY: &[u8] = b"history";
-/// There if it was salvaged, or filled from one that was.
+/// There if it was salvaged, or filled from one that was. The value identifies the last salvage, and is empty for one by
+/// a release up to 0.5.0.
 const SALVAGED_KEY: &[u8] = b"salvaged";
 /// Of all that the store holds, u32; absent: 1.
 const FORMAT_KEY: &[u8] = b"format";
@@ -206,15 +207,14 @@ impl Table {
     /// Notes, for good, that there may be more in it than it says.
     pub(crate) fn mark_salvaged(&self) -> Result<(), FatalError> {
         let mut changes = WriteBatch::new();
-        changes.put_cf(self.meta(), SALVAGED_KEY, []);
+        changes.put_cf(self.meta(), SALVAGED_KEY, rand::random::<[u8; 8]>());
         self.write_when_possible(&changes)
             .map_err(|error| self.fatal("write to", error))?;
         self.flush(true)
     }
 
-    pub(crate) fn is_salvaged(&self) -> Result<bool, TableError> {
-        let mark = self.db.get_pinned_cf(self.meta(), SALVAGED_KEY);
-        Ok(mark.map_err(sort)?.is_some())
+    pub(crate) fn salvage_id(&self) -> Result<Option<Vec<u8>>, TableError> {
+        self.db.get_cf(self.meta(), SALVAGED_KEY).map_err(sort)
     }
 
     pub(crate) fn voters(&self) -> Result<Option<VoterSet>, TableError> {

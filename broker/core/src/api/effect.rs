@@ -180,6 +180,9 @@ pub enum Note {
     /// A network bridge has a problem.
     #[error("{0}")]
     Bridge(BridgeNote),
+    /// A finding of the recount after a salvage.
+    #[error("recount: {0}")]
+    Recount(String),
 }
 
 /// One message on its way to a consumer.

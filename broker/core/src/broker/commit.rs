@@ -7,7 +7,7 @@ use crate::api::effect::Effect;
 use crate::api::handover::DrainStep;
 use crate::broker::{Broker, LoadFor};
 use crate::keyspace::message::{Log, parse_value};
-use crate::keyspace::{durable, mark, queue, stamp, topic};
+use crate::keyspace::{durable, mark, queue, salvage, stamp, topic};
 use crate::state::body::Bodies;
 use crate::state::outbox::Touched;
 use crate::state::queue::backlog::Loaded;
@@ -195,6 +195,9 @@ impl Broker {
             }
             Some(LoadFor::Chunk(connection)) => {
                 let data = pairs.into_iter().next().map(|(_, data)| data);
+                if data.is_none() {
+                    self.outbox.encoder.put(salvage::REQUESTED_KEY, &[]);
+                }
                 effects.push(Effect::Chunk { connection, data });
             }
             Some(LoadFor::History { is_index }) => {

@@ -56,6 +56,7 @@ mod random;
 mod redelivery;
 mod retention;
 mod retroactive;
+mod salvage;
 mod scenarios;
 mod schedule;
 mod schedule_order;

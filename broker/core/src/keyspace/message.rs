@@ -6,6 +6,9 @@ use replicamq_proto::store::v1::Message;
 
 use super::{Damage, SequenceKey, parse_sequence, sequence_key};
 
+pub(crate) const QUEUE_KIND: u8 = b'm';
+pub(crate) const TOPIC_KIND: u8 = b't';
+
 /// Whose messages: the first five bytes of their keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Log {
@@ -16,8 +19,8 @@ pub(crate) enum Log {
 impl Log {
     fn parts(self) -> (u8, u32) {
         match self {
-            Self::Queue(queue) => (b'm', queue),
-            Self::Topic(topic) => (b't', topic),
+            Self::Queue(queue) => (QUEUE_KIND, queue),
+            Self::Topic(topic) => (TOPIC_KIND, topic),
         }
     }
 
@@ -45,7 +48,7 @@ impl Log {
 
 /// Whether a key is that of a message in a queue or topic.
 pub(crate) fn is_key(key: &[u8]) -> bool {
-    matches!(key.first(), Some(b'm' | b't'))
+    matches!(key.first(), Some(&(QUEUE_KIND | TOPIC_KIND)))
 }
 
 pub(crate) fn parse_value(value: Bytes) -> Result<Message, Damage> {

@@ -7,7 +7,7 @@ use replicamq_proto::store::v1::{DeleteRange, Op, Put};
 use super::restore::DISCARDED_ON_RESTORE;
 use super::{NUMBER_MAX, format, kind_range, stamp};
 
-/// A site's own records. The core neither reads nor writes them.
+/// A site's own records. The core uses only those of `salvage.rs`.
 pub const RECORD_KIND: u8 = b'Y';
 /// Followed by a key of a snapshot that is not in effect yet. The core neither reads nor writes these.
 pub const STAGED_KIND: u8 = b'Z';

@@ -57,6 +57,8 @@ reasons! {
     Unmatched "unmatched" true "matched no selector of a forwarding destination";
     Unwanted "unwanted" true "kept for a bridge or subscription that may not receive it";
     TooLarge "too_large" false "larger than the MQTT subscriber's maximum packet size";
+    Lost "lost" false "lost with a damaged part of the store";
+    BodyLost "body_lost" false "its body was lost with a damaged part of the store";
     Acknowledged "acknowledged" true "acknowledged by a consumer";
     Forwarded "forwarded" true "passed to a bridge";
     Moved "moved" true "moved to another destination";

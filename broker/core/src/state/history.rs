@@ -9,7 +9,7 @@
 pub(crate) mod deleted;
 pub(crate) mod index;
 mod operations;
-mod pending;
+pub(crate) mod pending;
 mod trim;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -12,7 +12,7 @@ impl Node {
     pub fn broker(&self) -> Option<&Broker> {
         match &self.service {
             Service::Open(open) => Some(&open.broker),
-            Service::Closed | Service::Booting { .. } => None,
+            Service::Closed | Service::Recounting(_) | Service::Booting { .. } => None,
         }
     }
 

@@ -15,6 +15,7 @@ impl Node {
         match &self.service {
             Service::Open(open) => Some(open.broker.definitions()),
             Service::Booting { boot, .. } => boot.definitions(),
+            Service::Recounting(_) => None,
             Service::Closed => self.site.definitions(),
         }
     }

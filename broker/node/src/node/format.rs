@@ -53,7 +53,7 @@ impl Node {
     pub fn writable_format(&self) -> u32 {
         match &self.service {
             Service::Open(open) => open.broker.writable_format(),
-            Service::Closed | Service::Booting { .. } => 0,
+            Service::Closed | Service::Recounting(_) | Service::Booting { .. } => 0,
         }
     }
 

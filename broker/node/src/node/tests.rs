@@ -102,13 +102,15 @@ impl Master {
         });
         master.echo();
         let sequence = Sequence(1);
-        let effects = master.quorum(QuorumEvent::Applied { sequence });
-        // The store has no site records.
-        let effects = master.step(Event::Loaded {
-            token: load(&effects),
-            pairs: Vec::new(),
-            more: false,
-        });
+        let mut effects = master.quorum(QuorumEvent::Applied { sequence });
+        // The store has no site records, and needs no recount.
+        for _ in 0..2 {
+            effects = master.step(Event::Loaded {
+                token: load(&effects),
+                pairs: Vec::new(),
+                more: false,
+            });
+        }
         (master, effects)
     }
 

@@ -249,6 +249,7 @@ impl Process {
         if seat.is_some() {
             node.limit_lease(0);
         }
+        node.set_salvage_id(backend.storage.replica().and_then(Replica::salvage_id));
         if backend.storage.replica().is_some_and(Replica::is_log_only) {
             node.set_store_condition(StoreCondition::Unusable);
         }

@@ -40,7 +40,7 @@ const MEMBER_HEADINGS: [&str; 4] = ["MEMBER", "PROCESS", "DATA", "LOG ENDS AT"];
 ///
 /// If no member has an intact store, --salvage drops the files that are partly unreadable and replays the remaining
 /// log. Messages that existed only in those files are lost, and some consumed messages may be delivered again. The same
-/// applies to unreadable disk sectors.
+/// applies to unreadable disk sectors. The next master recounts the store, and logs the loss of each destination.
 ///
 /// With store = "shared", stop all brokers; the command treats the shared directory like a standalone broker's. With
 /// store = "sql", it releases a journaled database from its journal, so that a broker with another journal or with none
@@ -260,7 +260,7 @@ fn salvage_tables(options: &Options) -> anyhow::Result<()> {
     .concat();
     add_to_salvaged(options, &marker)?;
     print(&[format!(
-        "Salvaged. Any partly unreadable files were moved to {}; keep them until you have checked that no message is missing.",
+        "Salvaged. Any partly unreadable files were moved to {}; keep them until you have assessed the loss. The next master recounts the store, and logs what each destination has lost in lines with \"recount:\".",
         lost.display()
     )])
 }

@@ -38,6 +38,7 @@ struct Tables {
     table: Arc<Table>,
     floor: Floor,
     pending: Pending,
+    salvage_id: Option<Vec<u8>>,
 }
 
 impl Store {
@@ -78,6 +79,7 @@ impl Store {
             space: Space::new(&options, watched),
         };
         let mut store = Self {
+            salvage_id: tables.as_ref().and_then(|it| it.salvage_id.clone()),
             index: log.index(),
             table,
             directory: Arc::new(directory),
@@ -283,7 +285,8 @@ fn recover_with(
 ) -> Result<Found, OpenError> {
     let refused = |error| store_error(directory, error);
     let floor = table.floor().map_err(refused)?;
-    let pending = Pending::new(!table.is_salvaged().map_err(refused)?);
+    let salvage_id = table.salvage_id().map_err(refused)?;
+    let pending = Pending::new(salvage_id.is_none());
     let (notes, log_options) = (directory.notes(), directory.log_options(options));
     let is_unexplained = options.expects_damage && damage.is_none() && notes.fill() == Fill::Filled;
     if is_unexplained && !notes.drop_damaged_prefix(&log_options, &floor)? {
@@ -310,6 +313,7 @@ fn recover_with(
         table: Arc::new(table),
         floor,
         pending,
+        salvage_id,
     });
     Ok(Found {
         log,

@@ -31,8 +31,8 @@ mod errand;
 mod job;
 
 pub(in crate::broker) use errand::{is_errand, is_errand_address, job_page};
-use job::{FIRST_JOB_MIN, destination_of, first_job, job_bytes, job_id, name_job};
-pub(in crate::broker) use job::{read, schedule_of};
+use job::{FIRST_JOB_MIN, destination_of, first_job, job_id, name_job};
+pub(in crate::broker) use job::{job_bytes, read, schedule_of};
 
 /// What a message from the schedule carries, and by what name its job is removed.
 pub(in crate::broker) const JOB_ID: &str = "scheduledJobId";

@@ -50,7 +50,7 @@ pub(super) fn limited(settings: &Settings) -> Limits {
 }
 
 /// What a read found, and whether there is more.
-type Pairs = (Vec<(Bytes, Bytes)>, bool);
+pub(super) type Pairs = (Vec<(Bytes, Bytes)>, bool);
 
 pub(super) struct Harness {
     pub(super) broker: Broker,
@@ -447,7 +447,7 @@ impl Harness {
     }
 
     /// What is applied.
-    fn read(&self, request: &LoadRequest) -> Pairs {
+    pub(super) fn read(&self, request: &LoadRequest) -> Pairs {
         let mut pairs = Vec::new();
         let mut bytes = 0;
         let range = request.from.clone()..request.to.clone();

@@ -183,6 +183,13 @@ fn started(limits: Limits) -> Harness {
     harness
 }
 
+pub(super) fn leave_a_session_with_a_message(harness: &mut Harness) {
+    harness.open(D, "device", persistent());
+    harness.listen(D, "a", at(1));
+    harness.leave(D);
+    harness.send(A, "/topic/a", "kept");
+}
+
 pub(super) fn end_a_session_with_two_messages(harness: &mut Harness) {
     harness.open(D, "d", CLEAN);
     harness.listen(D, "t", at(1));

@@ -108,7 +108,7 @@ impl Pending {
     }
 }
 
-pub(super) fn without_body(message: &Message) -> Message {
+pub(crate) fn without_body(message: &Message) -> Message {
     Message {
         body: Bytes::new(),
         envelope: Bytes::new(),

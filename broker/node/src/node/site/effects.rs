@@ -5,10 +5,9 @@ use replicamq_quorum::{Effect as QuorumEffect, NodeId};
 use replicamq_site::Effect as Output;
 
 use super::SITE_READER;
-use crate::boot::Boot;
 use crate::event::{Effect, Now, SiteEffect};
+use crate::node::Node;
 use crate::node::handover::{DRAIN_MS, Purpose};
-use crate::node::{Node, Service};
 
 impl Node {
     /// Returns when the site has no input left.
@@ -53,10 +52,7 @@ impl Node {
                 let epoch = term.epoch;
                 self.close_broker(effects);
                 self.boots += 1;
-                let boot = Box::new(Boot::new(self.config.limits.clone()));
-                let step = boot.next();
-                self.service = Service::Booting { epoch, boot };
-                self.boot_step(Ok(step), effects);
+                self.begin_recount(epoch, now, effects);
             }
             Output::Drain => self.begin_handover(Purpose::Switchover, DRAIN_MS, now, effects),
             Output::Close => self.close_broker(effects),

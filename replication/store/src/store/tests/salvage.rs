@@ -185,7 +185,7 @@ fn what_was_deleted_does_not_come_back_with_the_table_that_said_so() {
     let checkpoint = directory.path().join("checkpoint");
     rig.store.checkpoint(&checkpoint).unwrap();
     let table = Table::open(&checkpoint, &rig.store.options).ok().unwrap();
-    assert!(table.is_salvaged().is_ok_and(|is_salvaged| is_salvaged));
+    assert!(table.salvage_id().is_ok_and(|id| id.is_some()));
 }
 
 #[test]

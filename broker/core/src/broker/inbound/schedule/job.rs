@@ -13,7 +13,7 @@ use crate::state::body::external_bytes;
 use crate::util::time_zone::TimeZone;
 
 /// The size of a job, as counted against the limit on all scheduled messages.
-pub(super) fn job_bytes(record: &Record, encoded_bytes: usize) -> u64 {
+pub(in crate::broker) fn job_bytes(record: &Record, encoded_bytes: usize) -> u64 {
     (encoded_bytes + record.message.as_ref().map_or(0, external_bytes)) as u64
 }
 
