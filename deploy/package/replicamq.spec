@@ -10,7 +10,7 @@ Version: %{package_version}
 Release: %{package_revision}
 Summary: Replicated message broker for ActiveMQ Classic clients
 License: Apache-2.0
-Requires: ca-certificates
+Requires: ca-certificates, findutils, util-linux
 Requires(post): coreutils, shadow-utils
 
 %description
@@ -39,8 +39,7 @@ if [ "$1" -gt 1 ]; then set -- configure earlier; else set -- configure; fi
 %config(noreplace) /etc/replicamq/standalone.toml
 %config(noreplace) /etc/needrestart/conf.d/replicamq.conf
 /usr/bin/replicamq
-/usr/lib/systemd/system/replicamq@.service
-/usr/lib/systemd/system/replicamq@.service.d
+/usr/lib/systemd/system/replicamq*.service
 /usr/share/bash-completion/completions/replicamq
 /usr/share/doc/replicamq
 /usr/share/fish/vendor_completions.d/replicamq.fish

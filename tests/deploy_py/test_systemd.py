@@ -38,5 +38,5 @@ def test_the_unit_exposes_little(unit):
 
 def test_what_the_unit_promises(root):
     text = (root / "deploy/systemd/replicamq@.service").read_text()
-    for line in ["Type=notify", "Restart=on-failure", "LimitNOFILE=1048576", "DynamicUser=yes", "ProtectSystem=strict"]:
+    for line in ["Type=notify", "Restart=on-failure", "LimitNOFILE=1048576", "User=replicamq", "ProtectSystem=full"]:
         assert f"\n{line}\n" in text

@@ -19,7 +19,7 @@ from support.failover.hosts import script
 from support.lacking import not_tested
 
 UNIT = (ROOT / "deploy/systemd/replicamq@.service").read_text()
-# These stand in for the dynamic user and for replicamq-keys.
+# These stand in for the unit's account and for replicamq-keys.
 USER, KEYS = 65519, grp.getgrnam("daemon").gr_gid
 
 
@@ -44,7 +44,7 @@ def as_root(folder, environment):
         "LoadState=loaded\n"
         f"ExecStart={{ argv[]=replicamq serve --config {folder}/node.toml --security-token-file x }}\n"
         f"EnvironmentFiles={folder}/node.env (ignore_errors=yes)\n"
-        "DynamicUser=yes\nSupplementaryGroups=replicamq-keys"
+        "User=not-yet-created\nSupplementaryGroups=replicamq-keys"
     )
     script(folder / "systemctl", f"#!/bin/sh\necho '{properties}'\n")
 

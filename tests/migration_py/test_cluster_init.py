@@ -215,7 +215,7 @@ def test_each_node_gets_its_own_files(shell, tmp_path):
         ("broker-3", "-verify_ip", "2001:db8::1", "[::]"),
     ]:
         keys = tomllib.loads((out / node / f"{node}.toml").read_text())
-        assert (keys["hostname"], keys["replicas"], keys["admin"]) == (host, 3, f"https://{interface}:8161")
+        assert (keys["hostname"], keys["admin"]) == (host, f"https://{interface}:8161")
         assert keys["members"] == "east,broker-2,broker-3"
         assert (out / node / "token").read_text().strip() == token
         for purpose in ("sslserver", "sslclient"):
@@ -224,22 +224,74 @@ def test_each_node_gets_its_own_files(shell, tmp_path):
     assert len({path.read_text() for path in out.rglob("*.key")}) == 4
 
 
-def test_a_second_run_only_adds_nodes(shell, tmp_path):
+def test_a_second_run_adds_nodes_and_keeps_secrets_and_edits(shell, tmp_path):
     out = tmp_path / "out"
     shell.run(*INIT, "a")
+    file = out / "broker-1/broker-1.toml"
+    file.write_text(file.read_text().replace("# amqp", "amqp"))
     before = contents(out)
     assert "odd number" in shell.run(*INIT, "a", "b")
     after = contents(out)
-    assert before.items() < after.items()
+    assert {name for name in before if before[name] != after[name]} == {
+        "broker-1/broker-1.toml",
+        "a.tar",
+        "cluster-init.toml",
+    }
+    assert after["broker-1/broker-1.toml"] == before["broker-1/broker-1.toml"].replace(
+        b's = "broker-1"', b's = "broker-1,broker-2"'
+    )
     assert (after["broker-2/token"], after["broker-2/ca.pem"]) == (before["token"], before["ca.pem"])
 
-    for arguments in (["c", "a", "b"], ["a", "b", "c", "--zk-path", "/other"], ["a", "b", "c", "--tls", "off"]):
-        assert "but would now be" in shell.run(*INIT, *arguments, status=1)
+    assert "but would now be" in shell.run(*INIT, "a", "b", "c", "--tls", "off", status=1)
+    assert "a cluster on other hosts" in shell.run(*INIT, "c", "d", "e", status=1)
     assert contents(out) == after
     (out / "ca.key").write_bytes(before["broker-1/broker-1.key"])
     assert "restore both files" in shell.run(*INIT, "a", "b", "c", status=1)
     (out / "token").unlink()
     assert "token is missing" in shell.run(*INIT, "other=c", status=1)
+
+
+def test_a_later_run_names_only_what_changes(shell, tmp_path):
+    out, init = tmp_path / "out", ("cluster", "init", "--output", "out")
+    shell.run(*INIT, "a", "b", "c", "--tls", "all", "--zk-path", "/orders")
+    assert "cluster replace broker-2 broker-4" in shell.run(*init, "d", "--remove", "broker-2")
+    assert sorted(path.name for path in out.glob("*.tar")) == ["a.tar", "c.tar", "d.tar"]
+    keys = tomllib.loads((out / "broker-4/broker-4.toml").read_text())
+    assert (keys["members"], keys["zk_path"]) == ("broker-1,broker-3,broker-4", "/orders")
+    assert keys["stomp"].startswith("ssl://") and "replicas" not in keys
+
+    before = contents(out)
+    shell.run(*init, "--renew", "--zk-path", "/restored")
+    changed = {name for name, content in contents(out).items() if before[name] != content and "/" in name}
+    assert changed == {f"broker-{n}/broker-{n}.{kind}" for n in (1, 3, 4) for kind in ("toml", "pem", "key")}
+    [context] = json.loads(shell.run("context", "list", "--json"))
+    assert not context["is_default"] and context["options"]["zk-path"] == "/restored"
+    assert context["options"]["node"] == "https://a:8161,https://c:8161,https://d:8161"
+
+
+def test_the_output_of_release_0_5_0_needs_its_arguments_once(shell, tmp_path):
+    shell.run(*INIT, "a", "--zk-path", "/orders")
+    (tmp_path / "out/cluster-init.toml").unlink()
+    for arguments in (["--renew"], ["a"]):
+        assert "repeat the hosts" in shell.run("cluster", "init", "--output", "out", *arguments, status=1)
+    assert "zk_path is /orders" in shell.run(*INIT, "a", status=1)
+    shell.run(*INIT, "a", "--zk-path", "/orders")
+    shell.run("cluster", "init", "--output", "out", "--renew")
+
+
+def test_the_ensemble_keeps_its_size_and_changes_one_server_at_a_time(shell, tmp_path):
+    def servers(*arguments):
+        shell.run("cluster", "init", *arguments)
+        last = max((tmp_path / "replicamq-cluster").glob("zookeeper-*/zoo.cfg"))
+        return re.findall(r"server\.(\d)=(.*):2888", last.read_text())
+
+    assert servers("a", "b", "c", "d") == [("1", "a"), ("2", "b"), ("3", "0.0.0.0")]
+    assert servers("--remove", "broker-1") == [("2", "b"), ("3", "c"), ("4", "0.0.0.0")]
+    assert "also runs a ZooKeeper server" in shell.run("cluster", "init", "--remove", "broker-2", status=1)
+    for hosts in ("b,x,y", "b,c"):
+        assert "one of three" in shell.run("cluster", "init", "--zk-hosts", hosts, status=1)
+    assert servers("--zk-hosts", "x,c,d") == [("3", "c"), ("4", "d"), ("5", "0.0.0.0")]
+    assert "its own ZooKeeper" in shell.run("cluster", "init", "--zk-address", "x", status=1)
 
 
 def test_without_tls_the_configuration_needs_no_certificates(shell, tmp_path):
@@ -270,9 +322,9 @@ def test_bad_hosts_are_refused_before_anything_is_written(shell, tmp_path, hosts
     assert list(tmp_path.iterdir()) == []
 
 
-def test_the_hosts_are_aligned_with_their_heading(shell):
+def test_the_nodes_are_aligned_with_their_heading(shell):
     heading, *rows = shell.run(*INIT, "192.0.2.7", "192.0.2.100", "192.0.2.20").splitlines()[:4]
-    assert {row.index("192.") for row in rows} == {heading.index("HOST")}
+    assert {row.index("broker-") for row in rows} == {heading.index("RUNS")}
 
 
 def test_nodes_for_a_cluster_that_uses_files_get_no_definitions(shell, tmp_path):
@@ -313,13 +365,19 @@ def walk_through(home):
     page = (ROOT / "docs/activemq-to-cluster.md").read_text()
     page = re.sub(r"mq(\d)\.example\.com", r"127.0.0.\1", page)
     page = page.replace("/opt/activemq", str(home)).replace("/etc/replicamq", f"{home}/etc")
-    page = page.replace("zk1,zk2,zk3", f"127.0.0.1 --config-directory {home}/etc --data-directory {home}/data")
-    steps = re.findall(r"(?s)```sh\n(.*?)```", page)
-    steps[2] = "".join(steps[2].replace("broker-1", f"broker-{number}") for number in (1, 2, 3))
+    places = f"--config-directory {home}/etc --data-directory {home}/data"
+    page = page.replace(
+        "127.0.0.1 127.0.0.2 127.0.0.3", f"127.0.0.1 127.0.0.1 127.0.0.1 --zk-address 127.0.0.1 {places}"
+    )
+    page = re.sub(r"127\.0\.0\.(\d):61616", lambda found: f"127.0.0.1:{61606 + 10 * int(found[1])}", page)
+    steps = re.findall(r"(?s)```sh\n(.*?)```", page.replace("mq*.tar", "127.0.0.1.tar"))
+    # Without systemd, the installation prints the commands that start the nodes.
+    steps[2] = (
+        f'{steps[2].strip()} >installed; eval "$(grep "^  " installed)"; replicamq context use replicamq-cluster\n'
+    )
     return f"""replicamq() {{ '{binary()}' "$@"; }}
         sudo() {{ "$@"; }}
-        scp() {{ cp "$1" "$2" .; }}
-        systemctl() {{ replicamq start --config "{home}/etc/${{4#*@}}.toml"; }}
+        scp() {{ cp replicamq-cluster/127.0.0.1.tar .; }}
         export REPLICAMQ_PASSCODE=hunter2
         {"".join(steps)}"""
 

@@ -84,23 +84,30 @@ pub(super) fn parse(text: &str, path: &Path, origins: &mut Origins) -> Result<Ke
         path: path.to_owned(),
         line,
     };
-    parse_located(&without_repeated_lines(text), &locate, origins)
+    parse_located(&Keys::without_repeated_lines(text), &locate, origins)
 }
 
-/// Empties each line above the first table that sets a key a second time in the same words, as an appending script does.
-fn without_repeated_lines(text: &str) -> String {
-    let (mut seen, mut is_above_tables) = (BTreeSet::new(), true);
-    let lines = text.split('\n').map(|line| {
-        is_above_tables &= !line.trim_start().starts_with('[');
-        let is_setting =
-            || DeTable::parse(line.trim_end()).is_ok_and(|it| !it.get_ref().is_empty());
-        if is_above_tables && !seen.insert(line) && is_setting() {
-            ""
-        } else {
-            line
-        }
-    });
-    lines.collect::<Vec<_>>().join("\n")
+impl Keys {
+    /// The keys that a configuration file sets, without defaults. The files that they name are not opened.
+    pub fn read(path: &Path) -> Result<Self, Refusal> {
+        read(path, &mut Origins::default())
+    }
+
+    /// Empties each line above the first table that sets a key a second time in the same words, as an appending script does.
+    pub fn without_repeated_lines(text: &str) -> String {
+        let (mut seen, mut is_above_tables) = (BTreeSet::new(), true);
+        let lines = text.split('\n').map(|line| {
+            is_above_tables &= !line.trim_start().starts_with('[');
+            let is_setting =
+                || DeTable::parse(line.trim_end()).is_ok_and(|it| !it.get_ref().is_empty());
+            if is_above_tables && !seen.insert(line) && is_setting() {
+                ""
+            } else {
+                line
+            }
+        });
+        lines.collect::<Vec<_>>().join("\n")
+    }
 }
 
 /// `locate` gives the origin of a line, which is in another file if the text was generated.

@@ -137,6 +137,14 @@ pub(crate) struct ServeArgs {
     #[arg(long)]
     pub(crate) check_config: bool,
 
+    /// The instance name of the systemd unit, which determines the default directory
+    #[arg(long, hide = true, requires = "config", value_name = "NAME")]
+    unit: Option<String>,
+
+    /// Prepare the unit's data directory as root, and exit; with --check-config, change nothing
+    #[arg(long, hide = true, requires = "unit")]
+    prepare: bool,
+
     #[command(flatten)]
     keys: config::Keys,
 
@@ -263,7 +271,12 @@ pub(crate) fn serve(
     matches: &ArgMatches,
     readiness: Option<fn(&config::Config) -> Readiness>,
 ) -> anyhow::Result<ExitCode> {
+    if let (true, Some(unit), Some(file)) = (args.prepare, &args.unit, &args.config) {
+        systemd::data_directory::prepare(unit, file, args.check_config)?;
+        return Ok(ExitCode::SUCCESS);
+    }
     let arguments = Arguments {
+        unit: args.unit,
         keys: args.keys,
         matches: matches.clone(),
         file: args.config,

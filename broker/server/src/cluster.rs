@@ -1,7 +1,9 @@
 //! `replicamq cluster`: what an operator decides about a cluster's nodes.
 #![expect(clippy::doc_markdown, reason = "these comments are what --help prints")]
 
+mod archive;
 pub(crate) mod init;
+mod install;
 mod journal;
 mod loss;
 mod resize;
@@ -17,7 +19,7 @@ use replicamq_cluster::{Change, ClusterView, KeeperAccess, Operator, Place};
 use replicamq_quorum::{NodeId, Position, majority};
 
 use replicamq_config::{self as config, Keys, ZooKeeperKeys};
-use replicamq_tools::status::role_label;
+use replicamq_tools::status::{ContextArg, role_label};
 use replicamq_tools::terminal::{self, print};
 
 /// ZooKeeper's answers; it may elect a leader of its own in the meantime.
@@ -25,14 +27,15 @@ const KEEPER_TIMEOUT: Duration = Duration::from_secs(10);
 
 const ZK_ADDRESS_DEFAULT: &str = "127.0.0.1:2181";
 
-/// Set up a cluster; list, add, remove or replace its nodes; move the master role; or accept data loss.
+/// Set up and install a cluster; list, add, remove or replace its nodes; move the master role; or accept data loss.
 ///
-/// Except for init and transfer, these commands access ZooKeeper and a node's directory directly, so they also work when the
+/// Except for init, install and transfer, these commands access ZooKeeper and a node's directory directly, so they also work when the
 /// cluster has no master.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
-  replicamq cluster init mq1 mq2 mq3 --zk-address zk1,zk2,zk3
+  replicamq cluster init mq1 mq2 mq3
+  sudo replicamq cluster install mq1.tar
   replicamq cluster nodes --config /etc/replicamq/node.toml
   replicamq cluster nodes --zk-address zk1:2181,zk2:2181 --zk-path /replicamq
   replicamq cluster add broker-4 --config /etc/replicamq/node.toml
@@ -47,6 +50,7 @@ pub(crate) struct ClusterArgs {
 #[derive(Debug, Subcommand)]
 enum Command {
     Init(init::InitArgs),
+    Install(install::InstallArgs),
     Nodes(NodesArgs),
     Add(resize::AddArgs),
     Remove(resize::RemoveArgs),
@@ -61,6 +65,9 @@ struct KeeperArgs {
     /// Take the ZooKeeper settings from a node's configuration file
     #[arg(long, value_name = "FILE", conflicts_with_all = ["zk_address", "zk_path", "zk_password_file"])]
     config: Option<PathBuf>,
+
+    #[command(flatten)]
+    _context: ContextArg,
 
     /// Addresses of the ZooKeeper servers [default: $REPLICAMQ_ZK_ADDRESS, the file in $REPLICAMQ_CONFIG, or 127.0.0.1:2181]
     #[arg(long, value_name = "HOST:PORT,…")]
@@ -143,6 +150,7 @@ struct ReplaceArgs {
 pub(crate) async fn cluster(args: ClusterArgs) -> anyhow::Result<()> {
     match args.command {
         Command::Init(args) => init::init(&args),
+        Command::Install(args) => Box::pin(install::install(&args)).await,
         Command::Nodes(args) => nodes(&args).await,
         Command::Add(args) => resize::add(&args).await,
         Command::Remove(args) => resize::remove(&args).await,

@@ -3,6 +3,8 @@
 mod options;
 mod store;
 
+use std::path::Path;
+
 use clap::{ArgMatches, Args, Subcommand};
 use replicamq_tools::terminal;
 use serde_json::json;
@@ -12,8 +14,8 @@ use store::Store;
 
 /// Save connection options under a name, for the admin and client commands.
 ///
-/// A command uses the context that --context names, or else the default context unless it is given an address. Contexts are
-/// files in ~/.config/replicamq. They hold the paths of secrets, never the secrets.
+/// A command uses the context that --context names, or else the default context unless it is given an address that
+/// this context does not list. Contexts are files in ~/.config/replicamq. They hold the paths of secrets, never the secrets.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -30,7 +32,7 @@ enum Command {
     /// Create or replace a context
     #[command(args = options::arguments(), after_help = "\
 Examples:
-  replicamq context save prod --node https://broker-1:8161 --user otto --password-file otto.password")]
+  replicamq context save prod --node https://mq1:8161,https://mq2:8161,https://mq3:8161 --user otto --password-file otto.password")]
     Save {
         /// The name: letters, digits, dots, hyphens and underscores
         name: String,
@@ -98,6 +100,48 @@ pub(crate) fn context(args: ContextArgs, matches: &ArgMatches) -> anyhow::Result
         }
     };
     terminal::print(&[done])
+}
+
+/// Saves the context of the cluster whose files are in `directory`, under `name` unless another context has that.
+/// It keeps a login that the user has changed. Returns the name, and whether the context is the default.
+pub(crate) fn save_generated(
+    name: &str,
+    directory: &Path,
+    options: Vec<(&str, String)>,
+    is_new: bool,
+    may_be_default: bool,
+) -> anyhow::Result<(String, bool)> {
+    let store = Store::of_user()?;
+    let plain = name.chars().map(|c| {
+        if c.is_ascii_alphanumeric() || c == '_' {
+            c
+        } else {
+            '-'
+        }
+    });
+    let stem: String = plain.take(48).collect();
+    let names = store.names()?;
+    let numbered = (2..).map(|number| format!("{stem}-{number}"));
+    let is_inside = |path: &String| Path::new(path).starts_with(directory);
+    let is_usable = |name: &String| {
+        !names.contains(name) || store.load(name).is_ok_and(|it| it.values().any(is_inside))
+    };
+    let name = std::iter::once(stem.clone())
+        .chain(numbered)
+        .find(is_usable)
+        .unwrap_or_default();
+    let generated = options
+        .into_iter()
+        .map(|(flag, value)| (flag.to_owned(), value));
+    let saved = store.load(&name).ok().filter(|_| !is_new);
+    store.save(&name, &options::updated(saved, generated.collect()))?;
+    let default = store.default_name()?;
+    let becomes_default = may_be_default && default.is_none();
+    if becomes_default {
+        store.set_default(Some(&name))?;
+    }
+    let is_default = becomes_default || default.as_ref() == Some(&name);
+    Ok((name, is_default))
 }
 
 fn list(store: &Store, as_json: bool) -> anyhow::Result<()> {

@@ -9,16 +9,30 @@ use replicamq::host::ConfigSource;
 use replicamq_config::{self as config, Config, Keys, Loaded};
 
 use crate::logging::Filter;
+use crate::systemd::data_directory;
 
 pub(crate) struct Arguments {
     pub(crate) keys: Keys,
     pub(crate) matches: ArgMatches,
     pub(crate) file: Option<PathBuf>,
+    /// The instance name, under the systemd unit.
+    pub(crate) unit: Option<String>,
 }
 
 impl Arguments {
     pub(crate) fn load(&self) -> Result<Loaded, config::Refusal> {
-        config::load(self.keys.clone(), &self.matches, self.file.as_deref())
+        let mut keys = self.keys.clone();
+        if let (Some(unit), Some(file)) = (&self.unit, &self.file) {
+            let read = Keys::read(file)?;
+            let effective = Keys {
+                store: keys.store.or(read.store),
+                sql_journal: keys.sql_journal.or(read.sql_journal),
+                directory: keys.directory.clone().or(read.directory),
+                ..Keys::default()
+            };
+            keys.directory = data_directory::default_for(&effective, unit)?.or(keys.directory);
+        }
+        config::load(keys, &self.matches, self.file.as_deref())
     }
 
     fn path(&self) -> Option<PathBuf> {

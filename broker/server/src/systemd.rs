@@ -3,7 +3,9 @@
 //! Without a service manager (no `NOTIFY_SOCKET`) nothing happens.
 
 pub(crate) mod accounts;
+pub(crate) mod data_directory;
 pub(crate) mod file_access;
+mod unit;
 
 use std::time::Duration;
 

@@ -96,7 +96,10 @@ impl Test {
 }
 
 pub async fn check(args: CheckArgs) -> anyhow::Result<()> {
-    let access = args.node.access()?;
+    let mut access = match args.test {
+        Test::Ready => args.node.access()?,
+        Test::Live | Test::Master | Test::CanStop => args.node.single_access()?,
+    };
     let patience = args.wait.map_or(Duration::ZERO, |Interval(wait)| wait);
     let began = Instant::now();
     let mut may_lack_users = args.wait.is_some();
@@ -105,26 +108,31 @@ pub async fn check(args: CheckArgs) -> anyhow::Result<()> {
         let is_login =
             |it: &anyhow::Error| matches!(it.downcast_ref(), Some(AskError::Login { .. }));
         if verdict.as_ref().is_err_and(is_login) && std::mem::take(&mut may_lack_users) {
-            await_users(&access, patience.saturating_sub(began.elapsed())).await?;
+            await_users(
+                &args.node,
+                &mut access,
+                patience.saturating_sub(began.elapsed()),
+            )
+            .await?;
             verdict = args.test.run(&access).await;
         }
         match verdict {
             Ok(verdict) => Ok(Break(verdict)),
             Err(error) if is_permanent(&error) => Err(error),
-            Err(error) => Ok(Continue(error)),
+            Err(error) => {
+                args.node.choose_again(&mut access).await;
+                Ok(Continue(error))
+            }
         }
     });
     terminal::print(&[verdict.await?])
 }
 
 /// A new node knows no user until it is ready. The wait uses no login, because repeated failures would lock the user out.
-async fn await_users(access: &Access, limit: Duration) -> anyhow::Result<()> {
-    let anonymous = Access {
-        authorization: None,
-        token: None,
-        ..access.clone()
-    };
+async fn await_users(node: &NodeArgs, access: &mut Access, limit: Duration) -> anyhow::Result<()> {
     poll(limit, RETRY_PAUSE, async || {
+        node.choose_again(access).await;
+        let anonymous = access.anonymous();
         Ok(match Test::Ready.run(&anonymous).await {
             Err(error) if !is_permanent(&error) => Continue(
                 error.context("the login was refused, and the node may not know its users yet"),

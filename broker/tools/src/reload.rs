@@ -49,7 +49,14 @@ pub async fn reload(args: ReloadArgs) -> anyhow::Result<()> {
     let request = ReloadRequest { local, dry_run };
     let response = match args.pid {
         Some(pid) => verdict::request(pid).await?,
-        None => call_within(&args.node.access()?, request, TIMEOUT, Client::reload).await?,
+        None => {
+            let access = if local {
+                args.node.single_access()
+            } else {
+                args.node.access()
+            };
+            call_within(&access?, request, TIMEOUT, Client::reload).await?
+        }
     };
     let lines = if args.json {
         vec![serde_json::to_string(&response)?]

@@ -3,6 +3,7 @@
 mod ask;
 mod events;
 mod login;
+mod nodes;
 mod peers;
 mod poll;
 mod report;
@@ -14,12 +15,12 @@ use std::time::Duration;
 
 use clap::Args;
 use replicamq_proto::admin::v1::StatusRequest;
-use replicamq_transport::tls::Trust;
 use tokio::time::sleep;
 
 pub use ask::{Access, AskError, Client, QUERY_TIMEOUT, call, call_within};
 pub use events::{Election, Problem};
 pub(crate) use login::LoginArgs;
+pub use nodes::NodeList;
 pub use peers::NetworkPeer;
 pub(crate) use poll::query_status;
 pub use poll::{membership, poll};
@@ -27,7 +28,7 @@ pub use report::{Destination, Report, role_label};
 pub(crate) use retry::RetryingClient;
 
 use crate::terminal;
-use replicamq_config::{self as config, AdminUrl, Interval};
+use replicamq_config::{self as config, Interval};
 
 /// Show the status of the cluster.
 ///
@@ -69,8 +70,8 @@ pub struct StatusArgs {
 }
 
 /// Marks a command that accepts a saved context. The binary turns the context into defaults of the other options.
-#[derive(Debug, Clone, Args)]
-pub(crate) struct ContextArg {
+#[derive(Debug, Clone, Default, Args)]
+pub struct ContextArg {
     /// Use the connection options saved under this name; see `replicamq context`
     #[arg(
         id = "context",
@@ -84,14 +85,14 @@ pub(crate) struct ContextArg {
 /// Which node to ask.
 #[derive(Debug, Clone, Args)]
 pub struct NodeArgs {
-    /// The admin address of any node, with https:// in front if it uses TLS
+    /// The admin address of any node, with https:// in front if it uses TLS; of several, one that is ready is used
     #[arg(
         long,
         env = "REPLICAMQ_NODE_ADMIN",
         default_value = "127.0.0.1:8161",
-        value_name = "HOST:PORT"
+        value_name = "HOST:PORT,…"
     )]
-    node: AdminUrl,
+    node: NodeList,
 
     /// PEM file with the CA certificates used to verify an https:// node [default: the node's setting with --config, or the system trust store]
     #[arg(long, env = "REPLICAMQ_ADMIN_TLS_CA", value_name = "FILE")]
@@ -112,15 +113,40 @@ pub struct NodeArgs {
 }
 
 impl NodeArgs {
+    /// With several addresses, this blocks until it has chosen one.
     pub fn access(&self) -> anyhow::Result<Access> {
+        let mut access = self.first()?;
+        if self.has_choice() {
+            self.node.choose_blocking(&mut access)?;
+        }
+        Ok(access)
+    }
+
+    /// For a command whose result depends on the node.
+    pub(crate) fn single_access(&self) -> anyhow::Result<Access> {
+        anyhow::ensure!(
+            !self.has_choice(),
+            "this applies to one node: choose it with --node, from {}",
+            self.node
+        );
+        self.first()
+    }
+
+    /// Moves to the node that is the best now.
+    pub(crate) async fn choose_again(&self, access: &mut Access) {
+        if self.has_choice() {
+            Box::pin(self.node.choose(access)).await;
+        }
+    }
+
+    fn has_choice(&self) -> bool {
+        self.config.is_none() && self.node.has_several()
+    }
+
+    fn first(&self) -> anyhow::Result<Access> {
         let mut access = match &self.config {
             Some(path) => Access::from_config(path)?,
-            None => Access {
-                address: self.node.address.clone(),
-                tls: self.node.is_tls.then(Trust::default),
-                token: None,
-                authorization: None,
-            },
+            None => self.node.first(),
         };
         if let (Some(trust), Some(ca)) = (&mut access.tls, &self.tls_ca) {
             trust.ca = Some(config::expanded(ca)?);
@@ -183,7 +209,7 @@ fn show(report: &Report, args: &StatusArgs) -> io::Result<()> {
 }
 
 pub async fn status(args: StatusArgs) -> anyhow::Result<()> {
-    let access = args.node.access()?;
+    let mut access = args.node.access()?;
     let request = StatusRequest {
         local: args.local,
         ..StatusRequest::default()
@@ -194,6 +220,7 @@ pub async fn status(args: StatusArgs) -> anyhow::Result<()> {
             // The node may be back in a moment, and somebody watches for that.
             Err(error) if error.is_transient() && args.watch.is_some() => {
                 terminal::remark(&error.to_string());
+                args.node.choose_again(&mut access).await;
             }
             Err(error) => return Err(error.into()),
         }

@@ -6,8 +6,9 @@ use std::path::{Path, absolute};
 use anyhow::{Context, anyhow, bail, ensure};
 use clap::parser::ValueSource;
 use clap::{Arg, ArgMatches, Command};
-use replicamq_config::{self as config, AdminUrl};
+use replicamq_config::{self as config, ZkAddress, ZkPath};
 use replicamq_tools::client::BrokerUri;
+use replicamq_tools::status::NodeList;
 
 use super::store::Store;
 
@@ -27,12 +28,12 @@ const SAVED: &[Saved] = &[
         flag: "config",
         value_name: "FILE",
         help: "A node's configuration file, in place of --node and --broker",
-        replaced_by: &["node", "broker"],
+        replaced_by: &["node", "broker", "zk-address"],
     },
     Saved {
         flag: "node",
-        value_name: "HOST:PORT",
-        help: "The admin address, with https:// in front if it uses TLS",
+        value_name: "HOST:PORT,…",
+        help: "The admin addresses of the nodes, each with https:// in front if it uses TLS",
         replaced_by: &["config"],
     },
     Saved {
@@ -100,10 +101,49 @@ const SAVED: &[Saved] = &[
         help: "PEM file with the private key for --tls-certificate",
         replaced_by: &[],
     },
+    Saved {
+        flag: "zk-address",
+        value_name: "HOST:PORT,…",
+        help: "The ZooKeeper servers, for the cluster commands",
+        replaced_by: &["config"],
+    },
+    Saved {
+        flag: "zk-path",
+        value_name: "PATH",
+        help: "The cluster's path in ZooKeeper",
+        replaced_by: &["config"],
+    },
+    Saved {
+        flag: "zk-password-file",
+        value_name: "FILE",
+        help: "A file that holds the password of the cluster's znodes",
+        replaced_by: &["config"],
+    },
+    Saved {
+        flag: "zk-tls-ca",
+        value_name: "FILE",
+        help: "PEM file with the CA certificates of the ZooKeeper servers",
+        replaced_by: &["config"],
+    },
+    Saved {
+        flag: "zk-tls-certificate",
+        value_name: "FILE",
+        help: "PEM file with the client certificate for ZooKeeper",
+        replaced_by: &["config"],
+    },
+    Saved {
+        flag: "zk-tls-key",
+        value_name: "FILE",
+        help: "PEM file with the private key for that certificate",
+        replaced_by: &["config"],
+    },
 ];
 
 /// The options that select what a command works on.
-const ADDRESSES: [&str; 4] = ["config", "node", "broker", "users-file"];
+const ADDRESSES: [&str; 5] = ["config", "node", "broker", "users-file", "zk-address"];
+
+/// The cluster commands read these themselves.
+const ZK_VARIABLES: [&str; 2] = ["REPLICAMQ_ZK_ADDRESS", "REPLICAMQ_CONFIG"];
 
 /// The first option of each pair needs the second.
 const REQUIREMENTS: [(&str, &str); 3] = [
@@ -148,7 +188,9 @@ pub(super) fn given(matches: &ArgMatches) -> anyhow::Result<Options> {
 pub(super) fn check(options: &Options) -> anyhow::Result<()> {
     for (flag, value) in options {
         let parsed = match flag.as_str() {
-            "node" => value.parse::<AdminUrl>().map(drop),
+            "node" => value.parse::<NodeList>().map(drop),
+            "zk-address" => value.parse::<ZkAddress>().map(drop),
+            "zk-path" => value.parse::<ZkPath>().map(drop),
             "broker" => value.parse::<BrokerUri>().map(drop),
             _ if SAVED.iter().any(|one| one.flag == flag) => Ok(()),
             _ => bail!("a context cannot hold the option {flag}"),
@@ -168,6 +210,32 @@ pub(super) fn check(options: &Options) -> anyhow::Result<()> {
         ensure!(!has(flag) || has(needed), "--{flag} needs --{needed}");
     }
     Ok(())
+}
+
+/// The `saved` options with the addresses and ZooKeeper settings of the `generated` ones.
+pub(super) fn updated(saved: Option<Options>, mut generated: Options) -> Options {
+    let Some(mut saved) = saved.filter(|saved| !saved.contains_key("config")) else {
+        return generated;
+    };
+    generated.retain(|flag, _| ADDRESSES.contains(&flag.as_str()) || flag.starts_with("zk-"));
+    saved.extend(generated);
+    saved
+}
+
+/// Whether `--node` is the only address that was given, and names only nodes of the context.
+fn names_own_node(
+    options: &Options,
+    matches: &ArgMatches,
+    is_given: impl Fn(&&str) -> bool,
+) -> bool {
+    let saved = options
+        .get("node")
+        .and_then(|it| it.parse::<NodeList>().ok());
+    let given = matches.try_get_one::<NodeList>("node").ok().flatten();
+    ADDRESSES.into_iter().filter(is_given).eq(["node"])
+        && saved
+            .zip(given)
+            .is_some_and(|(saved, given)| saved.includes(given))
 }
 
 /// An option's name in a context, which holds one login for admin commands and one for client commands.
@@ -211,25 +279,44 @@ pub(crate) fn with_context(mut command: Command, matches: &ArgMatches) -> anyhow
         Some(Some(ValueSource::EnvVariable)) => !ignores_variable(flag),
         _ => false,
     };
-    let has_address = ADDRESSES.iter().any(is_given);
+    let uses_zookeeper = sources.contains_key("zk-address");
+    let has_variable =
+        uses_zookeeper && ZK_VARIABLES.iter().any(|it| std::env::var_os(it).is_some());
+    let has_address = ADDRESSES.iter().any(is_given) || has_variable && !is_explicit;
     let name = match matches
         .get_one::<String>("context")
         .filter(|name| is_explicit || !name.is_empty())
     {
-        // The saved credentials are not meant for that address.
-        _ if has_address && !is_explicit => None,
-        Some(name) => Some(name.clone()),
-        None => Store::of_user().map_or(Ok(None), |store| store.default_name())?,
+        Some(name) => Ok(Some(name.clone())),
+        None => Store::of_user().map_or(Ok(None), |store| store.default_name()),
     };
-    let Some(name) = name else {
+    let load = |name: String| anyhow::Ok((Store::of_user()?.load(&name)?, name));
+    let found = name.and_then(|name| name.map(load).transpose());
+    let found = if has_address && !is_explicit {
+        // The saved credentials are not meant for another address.
+        found
+            .ok()
+            .flatten()
+            .filter(|(options, _)| names_own_node(options, matches, is_given))
+    } else {
+        found?
+    };
+    let Some((mut options, name)) = found else {
         return Ok(command);
     };
-    let mut options = Store::of_user()?.load(&name)?;
     options.retain(|flag, _| sources.contains_key(flag));
-    ensure!(
-        has_address || ADDRESSES.iter().any(|flag| options.contains_key(*flag)),
-        "the context {name} has no address for this command: save it with both --node and --broker, or with --config"
-    );
+    if !has_address && !ADDRESSES.iter().any(|flag| options.contains_key(*flag)) {
+        let needed = if uses_zookeeper {
+            "--zk-address"
+        } else {
+            "both --node and --broker"
+        };
+        ensure!(
+            uses_zookeeper && !is_explicit,
+            "the context {name} has no address for this command: save it with {needed}, or with --config"
+        );
+        return Ok(command);
+    }
     for one in SAVED
         .iter()
         .filter(|one| one.replaced_by.iter().any(is_given))

@@ -48,8 +48,18 @@ struct Off {
 }
 
 impl Access {
+    /// For health checks, which need no login.
+    #[must_use]
+    pub(crate) fn anonymous(&self) -> Self {
+        Self {
+            authorization: None,
+            token: None,
+            ..self.clone()
+        }
+    }
+
     /// From a node's own configuration file.
-    pub(crate) fn from_config(path: &Path) -> anyhow::Result<Self> {
+    pub fn from_config(path: &Path) -> anyhow::Result<Self> {
         let config = config::load_file(path)?;
         let admin = config.admin.ok_or_else(|| Off {
             path: path.display().to_string(),

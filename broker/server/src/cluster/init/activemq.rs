@@ -30,17 +30,21 @@ const CERTIFICATE: &str = "tls_key*";
 const NETWORK: &str = "network";
 const NETWORK_PASSWORD_FILE: &str = "password_file";
 
-pub(super) fn import(xml: &Path, args: &InitArgs) -> anyhow::Result<(Common, Definitions)> {
+pub(super) fn import(
+    xml: &Path,
+    args: &InitArgs,
+    tls: Tls,
+) -> anyhow::Result<(Common, Definitions)> {
     let conversion = config::convert(xml, args.xml.clone())?;
     conversion.warnings(xml)?.iter().for_each(|text| warn(text));
     let old = config_command::load(&conversion)?.config;
     let mut definitions = host::definitions_from_files(&old)?;
     remove_sample_logins(&mut definitions);
-    warn_of_changes(&old, args);
+    warn_of_changes(&old, args, tls);
 
     let mut settings: Table = conversion.toml().parse()?;
     settings.retain(|key, _| !is_listed(key, OLD_BROKER) && !is_listed(key, DEFINED));
-    settings.retain(|key, _| args.tls == Tls::Off || !is_listed(key, CERTIFICATE));
+    settings.retain(|key, _| tls == Tls::Off || !is_listed(key, CERTIFICATE));
     if !old.authentication.is_required() {
         settings.insert("client_login".to_owned(), false.into());
     }
@@ -159,13 +163,13 @@ fn remove_sample_logins(definitions: &mut Definitions) {
     }
 }
 
-fn warn_of_changes(old: &Config, args: &InitArgs) {
-    if args.tls != Tls::Off && old.tls.is_some() {
+fn warn_of_changes(old: &Config, args: &InitArgs, tls: Tls) {
+    if tls != Tls::Off && old.tls.is_some() {
         warn(
             "the nodes use their own certificates instead of the XML's key store: add ca.pem to the trust stores of TLS clients",
         );
     }
-    if args.tls != Tls::Off && old.network.iter().any(|it| it.tls_identity.is_some()) {
+    if tls != Tls::Off && old.network.iter().any(|it| it.tls_identity.is_some()) {
         warn(
             "bridges present no client certificate: if the other broker requires one, set tls_certificate and tls_key in [[network]]",
         );

@@ -16,9 +16,9 @@ use x509_cert::Certificate;
 use x509_cert::der::Decode;
 
 use super::files::{self, Access};
-use super::plan::Node;
 
-pub(super) const CERTIFICATE: &str = "ca.pem";
+/// The CA that signs comes first. While the CA is being replaced, the old one follows.
+pub(crate) const CERTIFICATE: &str = "ca.pem";
 const KEY: &str = "ca.key";
 pub(super) const FILES: [&str; 2] = [CERTIFICATE, KEY];
 
@@ -27,8 +27,20 @@ const AUTHORITY_DAYS: u16 = 20 * 365;
 const DAY: Duration = Duration::from_hours(24);
 
 pub(crate) struct Authority {
+    /// The certificates of all trusted CAs.
     pem: String,
+    /// That of the CA that signs.
+    own: Parsed,
     issuer: Issuer<'static, KeyPair>,
+}
+
+/// One certificate of a PEM file.
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct Parsed {
+    pem: String,
+    subject: String,
+    pub(crate) issuer: String,
+    public_key: Vec<u8>,
 }
 
 /// A certificate and its private key, as PEM.
@@ -51,45 +63,74 @@ impl Authority {
         };
         let key = KeyPair::from_pem(&read(&key_path)?).ok();
         let key = key.with_context(|| format!("{} is not a private key", key_path.display()))?;
-        let parameters = authority_parameters();
         if !certificate_path.exists() {
-            let certificate = parameters.self_signed(&key)?.pem();
+            let certificate = authority_parameters(NAME).self_signed(&key)?.pem();
             files::create(&certificate_path, &certificate, Access::Public)?;
         }
-        let pem = read(&certificate_path)?;
+        Self::new(read(&certificate_path)?, key).with_context(|| {
+            format!(
+                "{} is not the certificate that this command made for {KEY}: restore both files, or use --tls off and configure your own CA",
+                certificate_path.display()
+            )
+        })
+    }
+
+    /// `None` unless `pem` has a certificate that this module made for the key.
+    fn new(pem: String, key: KeyPair) -> Option<Self> {
+        let mut certificates = certificates(pem.as_bytes()).into_iter();
+        let own = certificates.find(|it| it.public_key == key.public_key_raw())?;
+        let name = own
+            .subject
+            .strip_prefix("CN=")
+            .filter(|it| it.starts_with(NAME))?;
+        let issuer = Issuer::new(authority_parameters(name), key);
+        Some(Self { pem, own, issuer })
+    }
+
+    /// Makes a new CA sign from now on, and keeps trusting this one.
+    pub(super) fn add_successor(self, directory: &Path) -> anyhow::Result<Self> {
+        let trusted = certificates(self.pem.as_bytes());
         ensure!(
-            is_own(&pem, &key),
-            "{} is not the certificate that this command made for {KEY}: restore both files, or use --tls off and configure your own CA",
-            certificate_path.display()
+            trusted.last() == Some(&self.own),
+            "the CA is already being replaced: continue with --renew, and then with --drop-old-ca"
         );
-        let issuer = Issuer::new(parameters, key);
-        Ok(Self { pem, issuer })
+        // ZooKeeper keeps only one trusted certificate for each subject.
+        let name = format!("{NAME} {:08x}", rand::random::<u32>());
+        let key = KeyPair::generate()?;
+        let pem = authority_parameters(&name).self_signed(&key)?.pem() + &self.own.pem;
+        // In this order, an interruption leaves a key that has its certificate.
+        files::update(&directory.join(CERTIFICATE), &pem, Access::Public)?;
+        files::update(&directory.join(KEY), &key.serialize_pem(), Access::Private)?;
+        Self::open(directory)
+    }
+
+    pub(super) fn drop_predecessors(self, directory: &Path) -> anyhow::Result<Self> {
+        files::update(&directory.join(CERTIFICATE), &self.own.pem, Access::Public)?;
+        Self::open(directory)
+    }
+
+    pub(super) fn has_issued(&self, pem: &[u8]) -> bool {
+        certificates(pem)
+            .first()
+            .is_some_and(|it| it.issuer == self.own.subject)
     }
 
     /// The certificate and key of a new authority that is not kept in files.
     pub(crate) fn generate() -> anyhow::Result<Issued> {
         let key = KeyPair::generate()?;
         Ok(Issued {
-            certificate: authority_parameters().self_signed(&key)?.pem(),
+            certificate: authority_parameters(NAME).self_signed(&key)?.pem(),
             key: key.serialize_pem(),
         })
     }
 
     /// `None` unless the pair comes from [`Self::generate`].
     pub(crate) fn from_pem(pair: &Issued) -> Option<Self> {
-        let key = KeyPair::from_pem(&pair.key).ok()?;
-        is_own(&pair.certificate, &key).then(|| Self {
-            pem: pair.certificate.clone(),
-            issuer: Issuer::new(authority_parameters(), key),
-        })
+        Self::new(pair.certificate.clone(), KeyPair::from_pem(&pair.key).ok()?)
     }
 
     pub(super) fn pem(&self) -> &str {
         &self.pem
-    }
-
-    pub(super) fn issue(&self, node: &Node, days: u16) -> anyhow::Result<Issued> {
-        self.issue_for(&node.name, std::slice::from_ref(&node.host), days)
     }
 
     /// Nodes connect to each other, so the certificate is valid for servers and for clients.
@@ -116,8 +157,8 @@ impl Authority {
     }
 }
 
-fn authority_parameters() -> CertificateParams {
-    let mut parameters = parameters(NAME, AUTHORITY_DAYS);
+fn authority_parameters(name: &str) -> CertificateParams {
+    let mut parameters = parameters(name, AUTHORITY_DAYS);
     parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     parameters
@@ -135,17 +176,21 @@ fn parameters(common_name: &str, days: u16) -> CertificateParams {
     parameters
 }
 
-/// Whether certificates signed with this key under [`NAME`] chain to the first certificate in `pem`.
-fn is_own(pem: &str, key: &KeyPair) -> bool {
-    let der = CertificateDer::from_pem_slice(pem.as_bytes()).ok();
-    let certificate = der.and_then(|der| Certificate::from_der(&der).ok());
-    certificate.is_some_and(|certificate| {
+/// The certificates in a PEM file that can be parsed.
+pub(crate) fn certificates(pem: &[u8]) -> Vec<Parsed> {
+    let parse = |section: &str| {
+        let der = CertificateDer::from_pem_slice(section.as_bytes()).ok()?;
+        let certificate = Certificate::from_der(&der).ok()?;
         let signed = certificate.tbs_certificate();
-        signed.subject().to_string() == format!("CN={NAME}")
-            && signed
-                .subject_public_key_info()
-                .subject_public_key
-                .raw_bytes()
-                == key.public_key_raw()
-    })
+        let key = &signed.subject_public_key_info().subject_public_key;
+        Some(Parsed {
+            pem: format!("{}\n", section.trim()),
+            subject: signed.subject().to_string(),
+            issuer: signed.issuer().to_string(),
+            public_key: key.raw_bytes().to_vec(),
+        })
+    };
+    let text = String::from_utf8_lossy(pem);
+    let sections = text.split_inclusive("-----END CERTIFICATE-----");
+    sections.filter_map(parse).collect()
 }

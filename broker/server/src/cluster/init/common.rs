@@ -1,6 +1,5 @@
 //! The files that are the same on every node. The first run keeps them in a folder, and later runs copy them from there.
 
-use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, ensure};
@@ -9,6 +8,7 @@ use replicamq_tools::terminal;
 use toml::{Table, Value};
 
 use super::files::{Access, File, Folder};
+use super::inputs::Inputs;
 use super::plan::Host;
 use super::{ADMIN_PASSWORD, APP_PASSWORD, InitArgs, activemq, secret};
 
@@ -23,6 +23,21 @@ const DEFINITIONS_HEADER: &str = "\
 # The cluster's first definitions. Once the cluster has stored them, a change to this file takes effect only
 # through `replicamq definitions apply`.\n\n";
 
+/// A user has no rights without a group. JMS clients subscribe to the advisory topics when they connect.
+const RULES: &str = "\
+operator_groups = ['operators']
+monitor_groups = ['monitors']
+[[permission]]
+queue = '>'
+topic = '>'
+read = ['apps']
+write = ['apps']
+admin = ['apps']
+[[permission]]
+topic = 'ActiveMQ.Advisory.>'
+read = ['*']
+";
+
 #[derive(Default)]
 pub(super) struct Common {
     /// The keys and `[[network]]` tables from an `activemq.xml`. Paths are the bare names of `files`.
@@ -31,18 +46,23 @@ pub(super) struct Common {
 }
 
 impl Common {
-    pub(super) fn new(args: &InitArgs, output: &Path) -> anyhow::Result<Self> {
+    pub(super) fn new(args: &InitArgs, inputs: &Inputs, output: &Path) -> anyhow::Result<Self> {
         let hash = |file| {
             let password = secret(&output.join(file));
             password.map(|password| password_auth::generate_hash(password.trim_end()))
         };
-        let imported = args.from.as_deref().map(|xml| activemq::import(xml, args));
+        let imported = args
+            .from
+            .as_deref()
+            .map(|xml| activemq::import(xml, args, inputs.tls));
         let (mut common, mut definitions) = imported.transpose()?.unwrap_or_default();
         // An XML has its own users, or clients without passwords.
-        if args.from.is_none() && !args.hosts.iter().all(Host::is_loopback) {
+        let is_all_new = inputs.zk_address.is_none();
+        if args.from.is_none() && (is_all_new || !args.hosts.iter().all(Host::is_loopback)) {
             let hash = hash(APP_PASSWORD)?;
+            let rules = if is_all_new { RULES } else { "" };
             definitions = Definitions::parse(&format!(
-                "[[user]]\nname = '{APP}'\npassword_hash = '{hash}'\ngroups = ['apps']\n"
+                "{rules}[[user]]\nname = '{APP}'\npassword_hash = '{hash}'\ngroups = ['apps']\n"
             ))?;
         }
         let text = with_admin(&definitions, &hash(ADMIN_PASSWORD)?)?.to_toml(true);
@@ -59,8 +79,7 @@ impl Common {
         let (mut common, folder) = (Self::default(), output.join(FOLDER));
         let unreadable = || format!("cannot read {}", folder.display());
         if folder.exists() {
-            for entry in fs::read_dir(&folder).with_context(unreadable)? {
-                let file = File::read(&entry.with_context(unreadable)?.path())?;
+            for file in File::read_all(&folder)? {
                 if file.name == SETTINGS {
                     let settings = toml::from_slice(&file.content);
                     common.settings = Some(settings.with_context(unreadable)?);

@@ -1,18 +1,19 @@
-//! Turns a list of hosts into nodes with names and ports, and renders their configuration files.
+//! The nodes' names and ports, and the text of their configuration files.
 
 use std::net::Ipv6Addr;
-use std::path::Path;
 use std::str::FromStr;
 
-use anyhow::{Context, ensure};
-use replicamq_config::{Address, HostName, NodeName, REPLICAS_MAX, comments, read_text};
+use replicamq_config::{Address, HostName, NodeName};
+use serde::{Deserialize, Serialize};
 use tokio_rustls::rustls::pki_types::ServerName;
 
-use super::authority::{CERTIFICATE, FILES};
-use super::common::{self, Common, DEFINITIONS};
-use super::{
-    ADMIN_PASSWORD, APP_PASSWORD, InitArgs, TOKEN, Tls, ZK_PASSWORD, activemq, connectors,
-};
+use super::authority::CERTIFICATE;
+use super::common::{Common, DEFINITIONS};
+use super::inputs::Inputs;
+use super::{TOKEN, Tls, ZK_PASSWORD, activemq, connectors, ensemble};
+
+const ADMIN_PORT: u16 = 8161;
+pub(super) const REPLICATION_PORT: u16 = 61619;
 
 /// The distance between the client and replication ports of two nodes on one host.
 const PORT_STEP: u16 = 10;
@@ -20,13 +21,17 @@ const PORT_STEP: u16 = 10;
 /// An argument of the form `[NODE=]HOST`.
 #[derive(Debug, Clone)]
 pub(super) struct Host {
-    name: Option<NodeName>,
-    host: String,
+    pub(super) name: Option<NodeName>,
+    pub(super) host: String,
 }
 
 impl Host {
     pub(super) fn is_loopback(&self) -> bool {
         Address::new(&self.host, 0).is_loopback()
+    }
+
+    pub(super) fn means(&self, node: &Node) -> bool {
+        self.host == node.host && self.name.as_ref().is_none_or(|name| name.0 == node.name)
     }
 }
 
@@ -50,12 +55,12 @@ impl FromStr for Host {
     }
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Node {
     pub(super) name: String,
     pub(super) host: String,
-    /// The number of earlier nodes on the same host.
-    slot: u16,
+    /// Tells the ports of several nodes on one host apart.
+    pub(super) slot: u16,
 }
 
 impl Node {
@@ -83,64 +88,42 @@ impl Node {
     }
 }
 
-pub(super) struct Plan<'a> {
-    pub(super) args: &'a InitArgs,
-    pub(super) nodes: Vec<Node>,
+pub(super) struct Plan {
+    pub(super) inputs: Inputs,
     pub(super) common: Common,
     pub(super) has_zk_password: bool,
 }
 
-impl<'a> Plan<'a> {
-    pub(super) fn new(args: &'a InitArgs) -> anyhow::Result<Self> {
-        let count = args.hosts.len();
-        ensure!(
-            count <= REPLICAS_MAX as usize,
-            "{count} hosts are listed, but a cluster has at most {REPLICAS_MAX} nodes"
-        );
-        let mut nodes: Vec<Node> = Vec::new();
-        for (number, Host { name, host }) in (1..).zip(args.hosts.clone()) {
-            let name = name.map_or_else(|| format!("broker-{number}"), |name| name.0);
-            ensure!(
-                nodes.iter().all(|node| node.name != name),
-                "two nodes are named {name}: give each its own name, as in NODE=HOST"
-            );
-            ensure!(
-                ![
-                    "ca",
-                    "definitions",
-                    TOKEN,
-                    ADMIN_PASSWORD,
-                    APP_PASSWORD,
-                    ZK_PASSWORD,
-                    common::FOLDER
-                ]
-                .iter()
-                .chain(&FILES)
-                .any(|file| *file == name),
-                "a node named {name} would collide with the cluster's files: choose another name"
-            );
-            let slot = nodes.iter().filter(|node| node.host == host).count();
-            let slot = u16::try_from(slot)?;
-            nodes.push(Node { name, host, slot });
+impl Plan {
+    pub(super) fn has_zk_tls(&self) -> bool {
+        self.inputs.has_tls() && !self.inputs.zookeeper.is_empty()
+    }
+
+    fn admin_scheme(&self) -> &'static str {
+        if self.inputs.has_tls() {
+            "https"
+        } else {
+            "tcp"
         }
-        if let Some(local) = nodes.iter().find(|node| node.is_loopback()) {
-            ensure!(
-                nodes.iter().all(Node::is_loopback),
-                "other machines cannot reach {}: use that machine's host name or IP address",
-                local.host
-            );
-        }
-        Ok(Self {
-            args,
-            nodes,
-            common: Common::default(),
-            has_zk_password: false,
-        })
+    }
+
+    /// A value for `--node`.
+    pub(super) fn admin_urls(&self) -> String {
+        let url = |node: &Node| {
+            let address = Address::new(&node.host, ADMIN_PORT + node.slot);
+            format!("{}://{}", self.admin_scheme(), address.authority())
+        };
+        self.inputs
+            .nodes
+            .iter()
+            .map(url)
+            .collect::<Vec<_>>()
+            .join(",")
     }
 
     /// The scheme of the client ports, and the first ports for OpenWire, STOMP, AMQP and MQTT.
     fn client_ports(&self) -> (&'static str, [u16; 4]) {
-        match self.args.tls {
+        match self.inputs.tls {
             Tls::All => ("ssl", [61617, 61614, 5671, 8883]),
             Tls::Nodes | Tls::Off => ("tcp", [61616, 61613, 5672, 1883]),
         }
@@ -150,7 +133,7 @@ impl<'a> Plan<'a> {
     fn imported(&self, node: &Node) -> anyhow::Result<Option<toml::Table>> {
         let mut imported = self.common.settings.clone();
         if let Some(settings) = &mut imported {
-            connectors::relocate(settings, node, self.args.tls)?;
+            connectors::relocate(settings, node, self.inputs.tls)?;
         }
         Ok(imported)
     }
@@ -170,18 +153,21 @@ impl<'a> Plan<'a> {
                 Address::new(&node.host, port).authority()
             ))
         };
-        let uris: Vec<String> = self.nodes.iter().map(uri).collect::<Option<_>>()?;
+        let uris: Vec<String> = self.inputs.nodes.iter().map(uri).collect::<Option<_>>()?;
         Some(format!("failover:({})", uris.join(",")))
     }
 
-    /// The variables for the systemd unit, whose dynamic user gets the private files as credentials.
+    /// The variables for a folder that is copied by hand: the systemd unit passes its private files as credentials.
     pub(super) fn environment(&self, node: &Node) -> String {
         let directory = format!("/run/credentials/replicamq@{}.service", node.name);
         let mut lines = vec![
             "# The systemd unit passes these files to the broker as credentials, so only root needs to read them.".to_owned(),
         ];
-        if self.args.tls != Tls::Off {
+        if self.inputs.has_tls() {
             lines.push(format!("REPLICAMQ_TLS_KEY={directory}/tls-key"));
+        }
+        if self.has_zk_tls() {
+            lines.push(format!("REPLICAMQ_ZK_TLS_KEY={directory}/tls-key"));
         }
         if self.common.has_definitions() {
             lines.push(format!(
@@ -198,38 +184,51 @@ impl<'a> Plan<'a> {
 
     /// The configuration of a node whose files are in `directory`.
     pub(super) fn configuration(&self, node: &Node, directory: &str) -> anyhow::Result<String> {
-        let (args, name) = (self.args, &node.name);
+        let (inputs, name) = (&self.inputs, &node.name);
         let file = |name: &str, file: &str| key(name, &format!("{directory}/{file}"));
-        let members: Vec<&str> = self.nodes.iter().map(|one| one.name.as_str()).collect();
-        let admin_scheme = if args.tls == Tls::Off { "tcp" } else { "https" };
+        let members: Vec<&str> = self
+            .inputs
+            .nodes
+            .iter()
+            .map(|one| one.name.as_str())
+            .collect();
         let mut lines = vec![
             "# Written by `replicamq cluster init`. `replicamq serve --help` lists all keys."
                 .to_owned(),
             String::new(),
             key("node", name),
             key("hostname", &node.host),
-            key("directory", &format!("{}/{name}", args.data_directory)),
+            key("directory", &format!("{}/{name}", inputs.data_directory)),
             "\n# The console and the admin commands.".to_owned(),
-            key("admin", &node.listener(admin_scheme, 8161 + node.slot)),
+            key(
+                "admin",
+                &node.listener(self.admin_scheme(), ADMIN_PORT + node.slot),
+            ),
             "admin_login = true".to_owned(),
             "\n# The cluster.".to_owned(),
-            key("zk_address", &args.zk_address.to_string()),
-            key("zk_path", &args.zk_path.0),
-            format!("replicas = {}", self.nodes.len()),
+            key("zk_address", &ensemble::address(inputs)),
+            key("zk_path", &inputs.zk_path),
             key("members", &members.join(",")),
-            key("bind", &node.listener("tcp", node.port(61619))),
+            key("bind", &node.listener("tcp", node.port(REPLICATION_PORT))),
             file("security_token_file", TOKEN),
         ];
         lines.extend(
             self.has_zk_password
                 .then(|| file("zk_password_file", ZK_PASSWORD)),
         );
-        if args.tls != Tls::Off {
+        if inputs.has_tls() {
             lines.extend([
                 "\n# This node's certificate, and the CA that signs those of all nodes.".to_owned(),
                 file("tls_certificate", &format!("{name}.pem")),
                 file("tls_key", &format!("{name}.key")),
                 file("replication_tls_ca", CERTIFICATE),
+            ]);
+        }
+        if self.has_zk_tls() {
+            lines.extend([
+                file("zk_tls_ca", CERTIFICATE),
+                file("zk_tls_certificate", &format!("{name}.pem")),
+                file("zk_tls_key", &format!("{name}.key")),
             ]);
         }
         if self.common.has_definitions() {
@@ -260,32 +259,6 @@ impl<'a> Plan<'a> {
             format!("# {}", client("amqp", amqp)),
             format!("# {}", client("mqtt", mqtt)),
         ]
-    }
-
-    /// Fails if the folder from an earlier run describes another host or cluster. Other edits are the operator's.
-    pub(super) fn check_existing(&self, node: &Node, folder: &Path) -> anyhow::Result<()> {
-        let path = folder.join(format!("{}.toml", node.name));
-        let shown = path.display();
-        let remedy = "delete that folder, or use another --output";
-        let text = read_text(&path, super::files::TEXT_BYTES_MAX, comments::toml).ok();
-        // A parser's error could quote a secret that the operator has added.
-        let found = text.and_then(|text| text.parse::<toml::Table>().ok());
-        let found = found.with_context(|| format!("{shown} is missing or invalid: {remedy}"))?;
-        let planned: toml::Table = self
-            .configuration(node, &self.args.config_directory)?
-            .parse()?;
-        for key in ["hostname", "zk_address", "zk_path", "replication_tls_ca"] {
-            let value = |table: &toml::Table| {
-                let value = table.get(key);
-                value.map_or_else(|| "unset".to_owned(), ToString::to_string)
-            };
-            let (found, planned) = (value(&found), value(&planned));
-            ensure!(
-                found == planned,
-                "{key} is {found} in {shown}, but would now be {planned}: repeat the earlier hosts and options in the same order, {remedy}"
-            );
-        }
-        Ok(())
     }
 }
 

@@ -1,11 +1,10 @@
 //! `replicamq site init`: writes the settings, token and certificates that pair two sites.
 
-use std::fs::{self, DirBuilder};
-use std::os::unix::fs::DirBuilderExt;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use clap::Args;
 use replicamq_config::{self as config, Address, SITE_PORT, SiteAddress, SiteName, SiteRole};
 use replicamq_tools::terminal::{self, print};
@@ -14,7 +13,7 @@ use tokio_rustls::rustls::pki_types::ServerName;
 use super::authority::{self, Authority};
 use super::files::{Access, Folder};
 use super::plan::key;
-use super::{CONFIG_DIRECTORY_DEFAULT, absolute, secret};
+use super::{CONFIG_DIRECTORY_DEFAULT, absolute, lock, secret};
 
 const SETTINGS: &str = "site.toml";
 const DROP_IN: &str = "site.conf";
@@ -166,11 +165,7 @@ pub(crate) fn init(args: &InitArgs) -> anyhow::Result<()> {
     } = args;
     check_pair(primary, standby)?;
     let output = &config::expanded(&args.output)?;
-    let cannot_write = || format!("cannot write to {}", output.display());
-    let created = DirBuilder::new().recursive(true).mode(0o700).create(output);
-    created.with_context(cannot_write)?;
-    let lock = fs::File::open(output).with_context(cannot_write)?;
-    lock.lock().with_context(cannot_write)?;
+    let _lock = lock(output)?;
     let sites = [
         (primary, SiteRole::Primary, standby),
         (standby, SiteRole::Standby, primary),
