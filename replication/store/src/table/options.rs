@@ -21,6 +21,9 @@ const READ_AHEAD_BYTES: usize = 256 << 10;
 /// A file in which half of so many neighbouring keys are deletions is compacted
 /// soon: a queue's consumed front must not be skipped key by key.
 const DELETION_WINDOW: usize = 4096;
+/// RocksDB's default limits, at which writes wait for a compaction.
+const LEVEL_0_TABLES_MAX: i32 = 36;
+const PENDING_COMPACTION_BYTES_MAX: usize = 256 << 30;
 
 /// For whoever has no use for RocksDB's own log.
 pub(super) fn quiet_settings() -> rocksdb::Options {
@@ -74,6 +77,12 @@ pub(super) fn families(options: &Options, is_paused: bool) -> Vec<ColumnFamilyDe
         family.set_compression_type(DBCompressionType::Lz4);
         family.set_write_buffer_size(write_buffer_bytes);
         family.set_max_write_buffer_number(WRITE_BUFFERS_MAX);
+        // No slowdown precedes a stop. RocksDB's rate limiter charges every attempt of `write_when_possible`, also a
+        // refused one, so a large batch would never be admitted. More than three write buffers cause slowdowns too.
+        family.set_level_zero_slowdown_writes_trigger(LEVEL_0_TABLES_MAX);
+        family.set_level_zero_stop_writes_trigger(LEVEL_0_TABLES_MAX);
+        family.set_soft_pending_compaction_bytes_limit(PENDING_COMPACTION_BYTES_MAX);
+        family.set_hard_pending_compaction_bytes_limit(PENDING_COMPACTION_BYTES_MAX);
         family.set_target_file_size_base(FILE_BYTES);
         family.set_max_bytes_for_level_base(LEVEL_BASE_BYTES);
         if let Some(budget) = options.budget {

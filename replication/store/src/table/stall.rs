@@ -29,3 +29,33 @@ impl Table {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use replicamq_log::Floor;
+
+    use super::*;
+    use crate::Options;
+
+    #[test]
+    fn writes_are_not_delayed_before_they_are_stopped() {
+        let directory = tempfile::tempdir().unwrap();
+        let (path, floor) = (directory.path().join("store"), Floor::default());
+        let Ok(table) = Table::create(&path, &Options::new(&path, "broker-1"), &floor) else {
+            panic!("there was none");
+        };
+        // Disabling compactions would disable the triggers too.
+        let late = [("level0_file_num_compaction_trigger", "35")];
+        table.db.set_options_cf(table.meta(), &late).unwrap();
+        let number = |name| {
+            let value = table.db.property_int_value_cf(table.meta(), name);
+            value.unwrap().unwrap()
+        };
+        for _ in 0..30 {
+            table.write(WriteBatch::new(), &floor).unwrap();
+            table.flush(true).unwrap();
+            assert_eq!(number("rocksdb.actual-delayed-write-rate"), 0);
+        }
+        assert!(number("rocksdb.num-files-at-level0") >= 30);
+    }
+}
