@@ -16,6 +16,7 @@ pub mod shared;
 pub mod sql;
 mod volume;
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -115,6 +116,12 @@ pub trait Replica {
     /// Whether this copy was opened with its log alone, because its tables are damaged. It answers no `apply`,
     /// `replay` or `load`.
     fn is_log_only(&self) -> bool;
+
+    /// The size of the log after each snapshot that is being sent, in percent of what is kept for its receiver.
+    fn hold_usage(&self) -> BTreeMap<NodeId, u64>;
+
+    /// The replicas that are catching up from another snapshot, because the log had moved past their last one.
+    fn outrun_replicas(&self) -> Vec<NodeId>;
 
     /// Identifies the last salvage of this copy, or of the one from which it was made.
     fn salvage_id(&self) -> Option<&[u8]>;

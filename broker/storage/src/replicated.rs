@@ -1,5 +1,6 @@
 //! The replicated store, a log of segment files in front of RocksDB, behind the [`Storage`] interface.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
@@ -132,6 +133,14 @@ impl Replica for Replicated {
 
     fn is_log_only(&self) -> bool {
         self.store.is_log_only()
+    }
+
+    fn hold_usage(&self) -> BTreeMap<NodeId, u64> {
+        self.store.hold_usage()
+    }
+
+    fn outrun_replicas(&self) -> Vec<NodeId> {
+        self.store.outrun_replicas()
     }
 
     fn salvage_id(&self) -> Option<&[u8]> {

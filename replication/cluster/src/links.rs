@@ -329,6 +329,12 @@ impl Links {
         }
     }
 
+    /// Sets the size of the log after each replica's snapshot, in percent of what the store keeps for that replica. A
+    /// snapshot exceeds its rate while it lags behind this figure.
+    pub fn set_log_usage(&self, usage: BTreeMap<NodeId, u64>) {
+        self.shared.state().outgoing.log_usage = usage;
+    }
+
     /// The error of a background task that has panicked.
     pub fn take_panic(&self) -> Option<JoinError> {
         self.shared.take_panic()

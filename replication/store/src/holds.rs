@@ -31,6 +31,16 @@ struct State {
 struct Place {
     held: Held,
     keeps: Keeps,
+    origin: Origin,
+}
+
+/// The circumstances in which a replica's last checkpoint was made.
+#[derive(Debug, Default, Clone, Copy)]
+pub(crate) struct Origin {
+    /// What had been written to the log.
+    pub(crate) written_bytes: u64,
+    /// The log had outrun the checkpoint before it.
+    pub(crate) is_repeat: bool,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -46,7 +56,6 @@ enum Keeps {
 pub struct LogHold {
     holds: Arc<Holds>,
     replica: NodeId,
-    held: Held,
     since: Instant,
     number: u64,
 }
@@ -60,16 +69,28 @@ impl Holds {
 
     /// Holds the log for as long as the result lives, or until the same replica takes another
     /// checkpoint.
-    pub(crate) fn hold(self: &Arc<Self>, replica: &NodeId, held: Held, now: Instant) -> LogHold {
+    pub(crate) fn hold(
+        self: &Arc<Self>,
+        replica: &NodeId,
+        held: Held,
+        origin: Origin,
+        now: Instant,
+    ) -> LogHold {
         let mut state = self.state();
         state.number += 1;
         let number = state.number;
         let keeps = Keeps::Hold(number);
-        state.set(replica, Place { held, keeps });
+        state.set(
+            replica,
+            Place {
+                held,
+                keeps,
+                origin,
+            },
+        );
         LogHold {
             holds: Arc::clone(self),
             replica: replica.clone(),
-            held,
             since: now,
             number,
         }
@@ -86,18 +107,53 @@ impl Holds {
         // What came during a long transfer is much, and is not read at once.
         let bytes_max = place.map_or(0, |place| place.held.bytes_max);
         let held = Held { after, bytes_max };
+        let origin = place.map(|place| place.origin).unwrap_or_default();
         let keeps = Keeps::Until(now + PATIENCE);
-        state.set(replica, Place { held, keeps });
+        state.set(
+            replica,
+            Place {
+                held,
+                keeps,
+                origin,
+            },
+        );
+    }
+
+    /// Whether the log, which begins at `first`, has lost entries that were held for this replica's last checkpoint.
+    pub(crate) fn is_outrun(&self, replica: &NodeId, first: Sequence, now: Instant) -> bool {
+        let mut state = self.state();
+        state.expire(now);
+        let held = state.places.get(replica).map(|place| place.held);
+        held.is_some_and(|held| held.bytes_max > 0 && held.after.next() < first)
+    }
+
+    /// The replicas that are catching up from a checkpoint after the log has outrun an earlier one.
+    pub(crate) fn repeating(&self, now: Instant) -> Vec<NodeId> {
+        let mut state = self.state();
+        state.expire(now);
+        let places = state.places.iter().filter(|(_, it)| it.origin.is_repeat);
+        places.map(|(replica, _)| replica.clone()).collect()
+    }
+
+    /// For each checkpoint that is being sent, the log that has been written since, in percent of its hold's limit.
+    pub(crate) fn usage(&self, written_bytes: u64, retention_bytes: u64) -> BTreeMap<NodeId, u64> {
+        let state = self.state();
+        let places = state.places.iter();
+        let sending = places.filter(|(_, place)| matches!(place.keeps, Keeps::Hold(_)));
+        let percent = |place: &Place| {
+            let bytes = written_bytes.saturating_sub(place.origin.written_bytes);
+            bytes.saturating_mul(100) / place.held.limit(retention_bytes).max(1)
+        };
+        sending
+            .map(|(replica, place)| (replica.clone(), percent(place)))
+            .collect()
     }
 
     /// Where the first of them is, and the most that is kept for any.
     pub(crate) fn first(&self, now: Instant) -> Option<Held> {
-        let places = &mut self.state().places;
-        places.retain(|_, place| match place.keeps {
-            Keeps::Hold(_) => true,
-            Keeps::Until(until) => now < until,
-        });
-        let held = places.values().map(|place| place.held);
+        let mut state = self.state();
+        state.expire(now);
+        let held = state.places.values().map(|place| place.held);
         held.reduce(|one, other| Held {
             after: one.after.min(other.after),
             bytes_max: one.bytes_max.max(other.bytes_max),
@@ -106,6 +162,13 @@ impl Holds {
 }
 
 impl State {
+    fn expire(&mut self, now: Instant) {
+        self.places.retain(|_, place| match place.keeps {
+            Keeps::Hold(_) => true,
+            Keeps::Until(until) => now < until,
+        });
+    }
+
     fn set(&mut self, replica: &NodeId, place: Place) {
         if self.places.len() < HOLDS_MAX || self.places.contains_key(replica) {
             self.places.insert(replica.clone(), place);
@@ -118,13 +181,19 @@ impl LogHold {
         let mut state = self.holds.state();
         let place = state.places.get(&self.replica);
         // The replica may have begun anew meanwhile, and be sent another one.
-        let ours = place.is_some_and(
-            |place| matches!(place.keeps, Keeps::Hold(number) if number == self.number),
-        );
-        if ours {
+        let ours = place
+            .filter(|place| matches!(place.keeps, Keeps::Hold(number) if number == self.number));
+        if let Some(&Place { held, origin, .. }) = ours {
             let patience = now.duration_since(self.since).max(PATIENCE);
-            let (held, keeps) = (self.held, Keeps::Until(now + patience));
-            state.set(&self.replica, Place { held, keeps });
+            let keeps = Keeps::Until(now + patience);
+            state.set(
+                &self.replica,
+                Place {
+                    held,
+                    keeps,
+                    origin,
+                },
+            );
         }
     }
 }
@@ -159,7 +228,7 @@ mod tests {
         let now = pace::now();
         assert_eq!(holds.first(now), None);
 
-        let hold = holds.hold(&one, held(100), now);
+        let hold = holds.hold(&one, held(100), Origin::default(), now);
         holds.reads(&two, Sequence(50), now);
         assert_eq!(first(&holds, now), Some(50));
         let later = now + PATIENCE;
@@ -180,7 +249,7 @@ mod tests {
         let holds = Arc::new(Holds::default());
         let one = NodeId::new("broker-1");
         let now = pace::now();
-        let hold = holds.hold(&one, held(100), now);
+        let hold = holds.hold(&one, held(100), Origin::default(), now);
         let sent = now + 30 * PATIENCE;
         hold.release(sent);
         let last = sent + (30 * PATIENCE).saturating_sub(Duration::from_secs(1));
@@ -197,8 +266,8 @@ mod tests {
         let holds = Arc::new(Holds::default());
         let one = NodeId::new("broker-1");
         let now = pace::now();
-        let earlier = holds.hold(&one, held(100), now);
-        let second = holds.hold(&one, held(200), now);
+        let earlier = holds.hold(&one, held(100), Origin::default(), now);
+        let second = holds.hold(&one, held(200), Origin::default(), now);
         drop(earlier);
         let later = pace::now() + 2 * PATIENCE;
         assert_eq!(first(&holds, later), Some(200));

@@ -3,6 +3,7 @@
 
 mod open;
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::fmt;
 use std::fs;
@@ -18,7 +19,7 @@ use replicamq_quorum::{Entry, Epoch, EpochHistory, NodeId, Position, Recovered, 
 
 use crate::deletions::Deletions;
 use crate::directory::Directory;
-use crate::holds::{Holds, LogHold};
+use crate::holds::{Holds, LogHold, Origin};
 use crate::space::{Space, SpaceReport};
 use crate::table::{Table, TableError};
 use crate::{
@@ -259,14 +260,35 @@ impl Store {
 
     /// Keeps the log from where a checkpoint that is made after this call can
     /// end, for the replica that is to take it. That may be as much log as the checkpoint has
-    /// bytes, since the next one would be no smaller; but it must not fill the disk.
+    /// bytes, since the next one would be no smaller, or more if that was too little last time; but it must not fill the disk.
     pub fn hold_log(&self, replica: &NodeId) -> LogHold {
         let room = files::free_bytes(&self.options.directory) / HELD_OF_FREE;
+        let (holds, now) = (&self.progress.holds, pace::now());
+        let origin = Origin {
+            written_bytes: self.index.written_bytes(),
+            is_repeat: holds.is_outrun(replica, self.index.first(), now),
+        };
         let held = Held {
             after: Sequence(self.progress.flushed.load(Ordering::Acquire)),
-            bytes_max: self.table_bytes().min(room),
+            bytes_max: if origin.is_repeat {
+                room
+            } else {
+                self.table_bytes().min(room)
+            },
         };
-        self.progress.holds.hold(replica, held, pace::now())
+        holds.hold(replica, held, origin, now)
+    }
+
+    /// The replicas that needed another checkpoint, because the log had moved past their last one. Each is listed until
+    /// the log is held for it no more.
+    pub fn outrun_replicas(&self) -> Vec<NodeId> {
+        self.progress.holds.repeating(pace::now())
+    }
+
+    /// For each living [`LogHold`], how much of its limit later writes have used, in percent.
+    pub fn hold_usage(&self) -> BTreeMap<NodeId, u64> {
+        let holds = &self.progress.holds;
+        holds.usage(self.index.written_bytes(), self.options.retention_bytes)
     }
 
     /// Links the store's files into `directory`, which must not exist and must

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use replicamq_quorum::{Effect, Event, Message, Role, Sequence};
+use replicamq_quorum::{Effect, Event, Message, NodeId, Role, Sequence};
 use replicamq_transport::clock;
 
 use super::engine::{Engine, now};
@@ -205,6 +205,7 @@ impl Engine {
                 .observe_zookeeper(&cluster.membership, cluster.connected);
         }
         self.observe_damage(now_ms);
+        self.observe_snapshots();
         monitor.peers().registered = self.board.registered();
         let mut health = monitor.peers().assess(
             self.board.node(),
@@ -216,6 +217,24 @@ impl Engine {
         }
         self.node.set_health(health);
         self.update_site_profile();
+    }
+
+    fn observe_snapshots(&self) {
+        let (Network::Cluster(cluster), Some(store)) = (&self.network, self.storage.replica())
+        else {
+            return;
+        };
+        cluster.links.set_log_usage(store.hold_usage());
+        let replicas = store.outrun_replicas();
+        let outrun = (!replicas.is_empty()).then(|| {
+            let names: Vec<_> = replicas.iter().map(NodeId::as_str).collect();
+            format!(
+                "the clients' writes have outrun a snapshot for {}, so it had to be repeated",
+                names.join(" and ")
+            )
+        });
+        let mut conditions = self.probe.monitor.conditions();
+        conditions.set(Condition::SnapshotOutrun, outrun);
     }
 
     fn observe_damage(&self, now_ms: u64) {

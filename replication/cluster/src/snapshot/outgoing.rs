@@ -57,6 +57,8 @@ pub(super) struct Start {
 #[derive(Debug, Default)]
 pub(crate) struct Outgoing {
     transfers: BTreeMap<NodeId, Transfer>,
+    /// See [`Links::set_log_usage`](crate::Links::set_log_usage).
+    pub(crate) log_usage: BTreeMap<NodeId, u64>,
     number: u64,
     /// The node stops: nothing is begun or kept any more.
     closed: bool,
@@ -73,6 +75,10 @@ struct Transfer {
 }
 
 impl Outgoing {
+    pub(super) fn log_usage(&self, replica: &NodeId) -> u64 {
+        self.log_usage.get(replica).copied().unwrap_or(0)
+    }
+
     /// The checkpoint that this replica asks to go on with, and where to begin.
     /// `None` if it is not there any more, or was never there.
     pub(super) fn resume(

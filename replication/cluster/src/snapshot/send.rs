@@ -27,10 +27,14 @@ use crate::state::Shared;
 
 type Chunks = mpsc::Sender<Result<wire::SnapshotChunk, Status>>;
 
+/// A transfer should end before the log after its checkpoint takes this much of the space that is kept for it. The
+/// replica needs the rest while it verifies and opens the checkpoint.
+const LOG_USAGE_PERCENT_MAX: u64 = 50;
+
 /// Makes checkpoints and sends them.
 pub(crate) struct SnapshotSender {
     checkpoints: CheckpointSource,
-    /// Bytes a second for each, so that clients do not feel it.
+    /// Bytes a second for each, so that clients do not feel it. It is exceeded while they would outrun the transfer.
     rate: Option<NonZeroU64>,
 }
 
@@ -155,7 +159,7 @@ async fn run(shared: Arc<Shared>, sending: Sending, chunks: Chunks, rate: Option
     let Sending { to, number, .. } = &sending;
     let sent = tokio::select! {
         biased;
-        sent = send(&sending, &chunks, rate) => sent,
+        sent = send(&shared, &sending, &chunks, rate) => sent,
         // It is noticed while the disk or the rate is waited for, too. What was being
         // read is read again.
         () = chunks.closed() => Err(Stopped::Receiver),
@@ -211,7 +215,12 @@ async fn list(directory: &Path) -> Result<Vec<SnapshotFile>, String> {
     Ok(files)
 }
 
-async fn send(sending: &Sending, chunks: &Chunks, rate: Option<NonZeroU64>) -> Result<(), Stopped> {
+async fn send(
+    shared: &Shared,
+    sending: &Sending,
+    chunks: &Chunks,
+    rate: Option<NonZeroU64>,
+) -> Result<(), Stopped> {
     let Sending {
         to, made, start, ..
     } = sending;
@@ -224,7 +233,9 @@ async fn send(sending: &Sending, chunks: &Chunks, rate: Option<NonZeroU64>) -> R
     };
     give(chunks, announcement).await?;
     let began = Instant::now();
-    let (mut sent, mut said) = (0, began);
+    let earlier = manifest.files.iter().take(start.file);
+    let mut sent = earlier.map(|file| file.bytes).sum::<u64>() + start.offset;
+    let (mut due, mut said, mut has_hurried) = (began, began, false);
     let mut skipped_bytes = start.offset;
     for (number, file) in (0..).zip(&manifest.files).skip(start.file) {
         let failed = |error: std::io::Error| Stopped::Files(format!("{}: {error}", file.name));
@@ -249,7 +260,13 @@ async fn send(sending: &Sending, chunks: &Chunks, rate: Option<NonZeroU64>) -> R
             offset += read;
             sent += read;
             if let Some(rate) = rate {
-                tokio::time::sleep_until(began + time_for(sent, rate)).await;
+                let usage = shared.state().outgoing.log_usage(to);
+                if sent.saturating_mul(LOG_USAGE_PERCENT_MAX) / total >= usage {
+                    due += time_for(read, rate);
+                    tokio::time::sleep_until(due).await;
+                } else if !std::mem::replace(&mut has_hurried, true) {
+                    tracing::info!(%to, "exceeding snapshot_rate, because the clients' writes would outrun the snapshot");
+                }
             }
             if said.elapsed() >= PROGRESS_EVERY {
                 said = Instant::now();

@@ -14,6 +14,15 @@ use crate::log::{Held, Retention};
 /// Log that is held for replicas beyond the retention may take so many times that, whatever they are sent.
 const HELD_RETENTIONS_MAX: u64 = 4;
 
+impl Held {
+    /// The size of the log up to which it is kept.
+    #[must_use]
+    pub fn limit(self, retention_bytes: u64) -> u64 {
+        let least = retention_bytes.saturating_mul(HELD_RETENTIONS_MAX);
+        least.max(self.bytes_max)
+    }
+}
+
 /// The segments and the end of the log.
 #[derive(Debug)]
 pub struct Index(Mutex<State>);
@@ -26,6 +35,8 @@ struct State {
     appended: Position,
     /// …and ends here in the last segment.
     end: u64,
+    /// See [`Index::written_bytes`].
+    written: u64,
     /// Rises before anything that was to be read is cut off.
     cuts: u64,
 }
@@ -64,6 +75,7 @@ impl Index {
             segments,
             appended,
             end,
+            written: 0,
             cuts: 0,
         }))
     }
@@ -93,6 +105,11 @@ impl Index {
             .sum()
     }
 
+    /// The bytes that have been appended since the log was opened.
+    pub fn written_bytes(&self) -> u64 {
+        self.state().written
+    }
+
     pub(super) fn segments(&self) -> Vec<Segment> {
         self.state().segments.clone()
     }
@@ -100,6 +117,7 @@ impl Index {
     pub(super) fn appended(&self, last: Position, end: u64) {
         let mut state = self.state();
         state.appended = last;
+        state.written += end.saturating_sub(state.end);
         state.end = end;
     }
 
@@ -124,9 +142,8 @@ impl Index {
             .map(|segment| segment.bytes)
             .sum();
         let beyond = rest >= retention.bytes || now.duration_since(next.begun) >= retention.age;
-        let least = retention.bytes.saturating_mul(HELD_RETENTIONS_MAX);
         let is_held = held.is_some_and(|held| {
-            next.previous.sequence > held.after && rest < least.max(held.bytes_max)
+            next.previous.sequence > held.after && rest < held.limit(retention.bytes)
         });
         (beyond && !is_held).then_some(next.previous.sequence)
     }

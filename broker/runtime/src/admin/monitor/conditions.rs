@@ -41,10 +41,11 @@ pub(crate) enum Condition {
     StoreRepaired,
     SlowZooKeeper,
     CollectorFailing,
+    SnapshotOutrun,
 }
 
 impl Condition {
-    pub(crate) const ALL: [Self; 15] = [
+    pub(crate) const ALL: [Self; 16] = [
         Self::SlowDisk,
         Self::SlowLink,
         Self::ClockDifference,
@@ -60,6 +61,7 @@ impl Condition {
         Self::StoreRepaired,
         Self::SlowZooKeeper,
         Self::CollectorFailing,
+        Self::SnapshotOutrun,
     ];
 
     pub(crate) fn code(self) -> &'static str {
@@ -79,6 +81,7 @@ impl Condition {
             Self::StoreRepaired => "store_repaired",
             Self::SlowZooKeeper => "slow_zookeeper",
             Self::CollectorFailing => "collector_failing",
+            Self::SnapshotOutrun => "snapshot_outrun",
         }
     }
 
@@ -122,6 +125,9 @@ impl Condition {
             }
             Self::CollectorFailing => {
                 "Check the collector, and that otlp_endpoint names its HTTP port, usually 4318 and not 4317. For a private CA, set OTEL_EXPORTER_OTLP_CERTIFICATE."
+            }
+            Self::SnapshotOutrun => {
+                "The master keeps more log for this attempt. If the problem persists, check the replica's disk and network link, and free disk space on the master, raise log_retention_bytes or slow the producers."
             }
             Self::SlowZooKeeper => {
                 "Elections wait for several such writes. Check ZooKeeper's disk and load, and the network to it."

@@ -178,6 +178,24 @@ async fn a_snapshot_is_no_faster_than_its_rate() {
 }
 
 #[tokio::test]
+async fn a_snapshot_exceeds_its_rate_while_the_log_would_outrun_it() {
+    let (_directory, source, _pin) = checkpoint(&files());
+    // At this rate, the receiver would give up after the first chunk.
+    let slow = LinkConfig {
+        snapshot_rate: NonZeroU64::new(1),
+        ..config("a")
+    };
+    let (a, b) = (Node::with(slow, source), Node::start(config("b")));
+    a.knows(&[("b", b.links.address())]);
+    b.knows(&[("a", a.links.address())]);
+    let staging = tempfile::tempdir().unwrap();
+    a.links.set_log_usage([(b.id.clone(), 51)].into());
+    let snapshots = b.links.snapshots();
+    let fetched = snapshots.fetch(&a.id, Epoch(3), staging.path(), None).await;
+    assert_eq!(fetched.unwrap().files.len(), files().len());
+}
+
+#[tokio::test]
 async fn a_snapshot_with_a_flipped_bit_is_refused() {
     let (_directory, source, _pin) = checkpoint(&files());
     let (a, b) = (Node::with(config("a"), source), Node::start(config("b")));

@@ -47,7 +47,7 @@ pub(super) fn settle(rig: &Rig, directory: &Path, sequence: &mut u64) {
 /// Under load the log had moved on past each checkpoint of a large store before it was sent, and
 /// its replica took one after the other.
 #[test]
-fn the_log_is_kept_for_a_replica_until_it_takes_more_than_the_checkpoint() {
+fn the_log_is_kept_for_a_replica_until_it_takes_more_than_the_checkpoint_and_longer_next_time() {
     let directory = tempfile::tempdir().unwrap();
     let rig = try_open(Options {
         retention_bytes: 0,
@@ -60,10 +60,14 @@ fn the_log_is_kept_for_a_replica_until_it_takes_more_than_the_checkpoint() {
     assert!(rig.store.index.first() > Sequence(20), "nobody waited");
 
     // 4 MB are sent, and each time a good MB comes.
-    let hold = rig.store.hold_log(&NodeId::new("broker-2"));
+    let replica = NodeId::new("broker-2");
+    let hold = rig.store.hold_log(&replica);
+    let usage = || rig.store.hold_usage()[&replica];
+    assert_eq!(usage(), 0);
     let held = rig.store.progress.holds.first(pace::now());
     let needed = held.expect("it was just given").after.next();
     settle(&rig, directory.path(), &mut sequence);
+    assert!((20..50).contains(&usage()), "{}", usage());
     drop(hold);
     settle(&rig, directory.path(), &mut sequence);
     let first = rig.store.index.first();
@@ -72,6 +76,15 @@ fn the_log_is_kept_for_a_replica_until_it_takes_more_than_the_checkpoint() {
         settle(&rig, directory.path(), &mut sequence);
     }
     assert!(rig.store.index.first() > needed);
+    assert_eq!(rig.store.outrun_replicas(), []);
+
+    let _hold = rig.store.hold_log(&replica);
+    assert_eq!(rig.store.outrun_replicas(), [replica]);
+    let needed = Sequence(sequence + 1);
+    for _ in 0..12 {
+        settle(&rig, directory.path(), &mut sequence);
+    }
+    assert!(rig.store.index.first() <= needed);
 }
 
 /// A queue with little traffic kept one file more with each `log_retention_age`, for months: nothing
