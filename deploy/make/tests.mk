@@ -183,6 +183,7 @@ test-jms-sql: build-dev ## the JMS part of test-stores
 test-stores-long: build-dev ## the same under many faults, and the client suites against every store
 	deploy/deps mysql
 	if [ -x $(CACHE)/mysql/bin/mysqld ]; then MYSQL_SERVER=mysql $(CARGO) test --locked --workspace --test contract mysql; fi
+	deploy/deps guest
 	$(PYTEST) tests/stores_py --long
 	for store in shared postgres mariadb journal $$(if [ -x $(CACHE)/mysql/bin/mysqld ]; then echo mysql; fi); do
 	    $(PYTHON) tests/jms/run --against $$store --long

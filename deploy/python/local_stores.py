@@ -37,7 +37,7 @@ def create_store(folder: Path, store: Store) -> str:
     server = database_server(folder, store)
     if server is None:
         (folder / "shared").mkdir(exist_ok=True)
-        return f'store = "shared"\nshared_directory = "{folder}/shared"\n'
+        return f'store = "shared"\nshared_directory = "{folder}/shared"\ndirectory = "{folder}/private"\n'
     settings = server.create()
     keys = (
         'store = "sql"\n'

@@ -142,17 +142,17 @@ def test_removing_the_lock_files_of_a_frozen_holder_loses_nothing(groups, direct
     load.check()
 
 
-def test_private_data_directories_change_nothing(groups, directory):
+def test_private_data_directories_hold_only_a_record_of_the_store(groups, directory):
     """The systemd unit and the container image set REPLICAMQ_DIRECTORY."""
     group = groups.create(directory)
     for broker in group.brokers:
-        broker.environment["REPLICAMQ_DIRECTORY"] = str(broker.folder / "private")
+        broker.configure(directory=None).environment["REPLICAMQ_DIRECTORY"] = str(broker.folder / "private")
     one, two = group.start().brokers
     assert two.is_standby()
     group.send("/queue/orders", numbered(3))
     assert group.fail_over() is two
     assert group.contents("/queue/orders") == numbered(3)
-    assert [path for broker in (one, two) for path in broker.folder.glob("*/*")] == []
+    assert [path.name[:7] for broker in (one, two) for path in broker.folder.glob("*/*")] == ["shared-"] * 2
 
 
 def test_the_directory_of_a_standalone_broker_is_adopted(groups, directory):

@@ -1,6 +1,7 @@
 """The pytest plugin of every suite, which tests/pytest.ini loads: `--long`, timeouts, skips and reports."""
 
 import os
+import tempfile
 from collections.abc import Generator
 
 import pytest
@@ -36,6 +37,15 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     if not config.getoption("long"):
         config.hook.pytest_deselected(items=[item for item in items if item.get_closest_marker("long")])
         items[:] = [item for item in items if not item.get_closest_marker("long")]
+
+
+# Runs before the fixtures of any scope.
+@pytest.hookimpl(tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """A broker remembers its shared directory in the data home, and pytest reuses the paths of tests that passed."""
+    home = tempfile.TemporaryDirectory(prefix="replicamq-home-")
+    item.config.add_cleanup(home.cleanup)
+    os.environ["XDG_DATA_HOME"] = home.name
 
 
 def forbid_skip(report: pytest.TestReport | pytest.CollectReport) -> None:

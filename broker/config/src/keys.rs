@@ -100,7 +100,7 @@ keys! {
         broker_name: BrokerName, "REPLICAMQ_BROKER_NAME", "NAME", Restart, Kept, NoDigest;
         /// Where messages are kept: replicated (in the data directory, and on the other nodes of a cluster), memory (no files; everything is lost when the broker stops), shared (in shared_directory) or sql (in the database at sql_url) [default: replicated]
         store: StoreKind, "REPLICAMQ_STORE", "KIND", Restart, Kept, NoDigest;
-        /// Data directory of the replicated store or the SQL journal, created if it is missing; ~ and environment variables are expanded [default: replicamq/NODE, replicamq/standalone without zk_address, or replicamq/sql-journal, in $XDG_DATA_HOME or ~/.local/share]
+        /// Data directory of the replicated store or the SQL journal, created if it is missing; with store = shared, the broker only records there which store it has used; ~ and environment variables are expanded [default: replicamq/NODE, replicamq/standalone without zk_address, replicamq/shared or replicamq/sql-journal, in $XDG_DATA_HOME or ~/.local/share]
         directory: PathBuf, "REPLICAMQ_DIRECTORY", "DIR", Restart, Kept, NoDigest;
         /// Log filter: a level (off, error, warn, info, debug or trace), target=level pairs, or both, comma-separated [default: info,zookeeper_client=error]
         log: String, "REPLICAMQ_LOG", "FILTER", Reload, Kept, NoDigest;

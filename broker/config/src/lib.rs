@@ -139,6 +139,8 @@ pub struct Config {
     /// Where messages are kept; may not exist yet. It is `shared_directory` for the shared store and holds the journal
     /// of a journaled SQL store. The memory store and the plain SQL store do not use it.
     pub directory: PathBuf,
+    /// For the shared store: a directory on this machine, where the broker records which store it has used.
+    pub private_directory: Option<PathBuf>,
     /// Set if and only if `store` is `Sql`.
     pub sql: Option<Sql>,
     /// `None`: a standalone broker.

@@ -25,7 +25,7 @@ use std::path::{Path, PathBuf};
 use replicamq_core::Policies;
 
 pub(super) use self::links::zk_security;
-use super::address::{Address, Connector, HostName, NodeName, ZkPath};
+use super::address::{Address, Connector, NodeName, ZkPath};
 use super::filter::{self, LEVELS};
 use super::keys::Keys;
 use super::origin::{Origin, Origins};
@@ -107,7 +107,7 @@ impl Resolver {
         self.expand_paths(surroundings.variables)?;
         let adopts_node = self.keys.node.is_none() && self.keys.zk_address.is_none();
         let (hostname, node, directory) = self.identity(surroundings);
-        let directory = self.store_directory(store, directory)?;
+        let (directory, private_directory) = self.store_directory(store, directory)?;
         self.check_paths()?;
         let sql = self.sql(store)?;
         let limits = self.limits()?;
@@ -133,6 +133,7 @@ impl Resolver {
             adopts_node,
             store,
             directory,
+            private_directory,
             sql,
             cluster,
             site: self.site()?,
@@ -287,29 +288,6 @@ impl Resolver {
         ];
         let mut meant = meant.into_iter().chain(links::cluster_keys(keys));
         meant.find_map(|(key, is_set)| is_set.then_some(key))
-    }
-
-    fn identity(&mut self, surroundings: &Surroundings) -> (String, String, PathBuf) {
-        let of_machine = || {
-            let name = surroundings.hostname.as_deref().map_or("", str::trim);
-            name.parse()
-                .unwrap_or_else(|_| HostName("localhost".to_owned()))
-        };
-        let clustered = self.keys.zk_address.is_some();
-        let hostname = self.keys.hostname.get_or_insert_with(of_machine).clone();
-        let node = self
-            .keys
-            .node
-            .get_or_insert_with(|| hostname.node_name())
-            .clone();
-        let own = match self.keys.store {
-            Some(StoreKind::Sql) => "sql-journal",
-            _ if clustered => &node.0,
-            _ => "standalone",
-        };
-        let home = || surroundings.data_home.join("replicamq").join(own);
-        let directory = self.keys.directory.get_or_insert_with(home).clone();
-        (hostname.0, node.0, directory)
     }
 
     /// What others are told: what was said, or the bind address, or, if that is every interface, the hostname.

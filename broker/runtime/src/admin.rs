@@ -60,8 +60,24 @@ pub use self::source::{Host, Source, parse_authorization};
 /// Questions that wait for the node loop.
 pub(crate) const ASKED_MAX: usize = 64;
 
-/// The code of the problem that a node reports while its store is closed for lack of space.
-pub(crate) const VOLUME_FULL: &str = "volume_full";
+/// Why a running node has closed its store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Closure {
+    VolumeFull,
+    StorageMissing,
+}
+
+impl Closure {
+    const ALL: [Self; 2] = [Self::VolumeFull, Self::StorageMissing];
+
+    /// The code of the problem that the node reports.
+    pub(crate) fn code(self) -> &'static str {
+        match self {
+            Self::VolumeFull => "volume_full",
+            Self::StorageMissing => "storage_missing",
+        }
+    }
+}
 
 /// The node loop's way to answer a request. The requester may have gone away.
 pub(crate) type Reply<T> = oneshot::Sender<Result<T, AdminError>>;

@@ -180,10 +180,10 @@ impl Broker {
             .await
     }
 
-    /// Waits until `is_started`. If a full volume prevents that, this stops the broker instead of waiting for space.
+    /// Waits until `is_started`. If a full volume or missing storage prevents that, this stops the broker instead.
     pub(crate) async fn started(self, is_started: fn(&State) -> bool) -> Result<Self, Error> {
         let outcome = self.wait_for(|state| {
-            let failure = || state.volume_full.clone().map(Err);
+            let failure = || state.store_closed.clone().map(Err);
             is_started(state).then_some(Ok(())).or_else(failure)
         });
         let Err(reason) = outcome.await? else {

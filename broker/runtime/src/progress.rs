@@ -37,8 +37,8 @@ pub(crate) struct State {
     pub(crate) was_held_by_site: bool,
     /// Set while the node is master and accepts clients.
     pub(crate) connector: Option<Connector>,
-    /// The error, if a full volume has closed the store or kept it from opening at any time.
-    pub(crate) volume_full: Option<String>,
+    /// The error, if a full volume or missing storage has closed the store or kept it from opening at any time.
+    pub(crate) store_closed: Option<String>,
     /// Set after the node has released its ports, its store and its runtime.
     pub(crate) outcome: Option<Result<(), Error>>,
 }
@@ -67,10 +67,10 @@ impl Progress {
         self.state.send_modify(|state| state.is_opened = true);
     }
 
-    pub(crate) fn volume_full(&self, reason: &str) {
+    pub(crate) fn store_closed(&self, reason: &str) {
         self.status(reason);
         let reason = Some(reason.to_owned());
-        self.state.send_modify(|state| state.volume_full = reason);
+        self.state.send_modify(|state| state.store_closed = reason);
     }
 
     /// The prefix of the status tells `replicamq start` not to wait for the client ports.

@@ -30,6 +30,7 @@ mod site;
 mod size;
 mod spans;
 pub(crate) mod start;
+mod supervise;
 mod ticker;
 mod without_master;
 
@@ -64,6 +65,8 @@ pub(crate) struct Controls {
 /// What stays the same over all lives of the process.
 struct Process {
     config: Config,
+    /// The open data directory, if the store has one.
+    mounted: Option<replicamq_storage::Mounted>,
     /// Tells this process from another with the same node id.
     incarnation: String,
     /// For the sessions of all ports, if clients are told.
@@ -152,6 +155,7 @@ pub(crate) async fn serve(
         admin: admin_address,
     });
     let mut process = Process {
+        mounted: None,
         site_link: None,
         incarnation: controls.admin.incarnation().to_owned(),
         addresses,

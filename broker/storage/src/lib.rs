@@ -8,6 +8,7 @@ mod checkpoints;
 mod fault;
 mod group;
 mod memory;
+mod mount;
 #[cfg(feature = "rocksdb")]
 mod replicated;
 #[cfg(feature = "rocksdb")]
@@ -30,6 +31,8 @@ pub use checkpoints::Checkpoints;
 pub use fault::Fault;
 pub use group::Roster;
 pub use memory::Memory;
+pub use mount::{Found, Mount, Mounted};
+pub use replicamq_log::{Anchor, shown};
 #[cfg(feature = "rocksdb")]
 pub use replicated::Replicated;
 pub use volume::is_volume_full;

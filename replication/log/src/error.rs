@@ -7,12 +7,14 @@ use std::path::{Path, PathBuf};
 use replicamq_quorum::{Position, Sequence};
 use thiserror::Error;
 
+use crate::shown;
+
 /// `EIO`: what a disk says of a sector that it cannot read.
 const UNREADABLE: i32 = 5;
 
 /// The operating system refused something.
 #[derive(Debug, Error)]
-#[error("cannot {operation} {}{}: {error}; {}", .path.display(), At(*.offset), cure(.error))]
+#[error("cannot {operation} {}{}: {error}; {}", shown(.path.display()), At(*.offset), cure(.error))]
 pub struct DiskError {
     /// What was tried, as a verb.
     pub operation: &'static str,
@@ -124,7 +126,7 @@ pub enum LogError {
     #[error(transparent)]
     Disk(#[from] DiskError),
     /// A record that was whole when it was written no longer is.
-    #[error("log entry {sequence} in {} at byte {offset} is damaged", .path.display())]
+    #[error("log entry {sequence} in {} at byte {offset} is damaged", shown(.path.display()))]
     Damaged {
         /// The segment.
         path: PathBuf,
@@ -175,7 +177,7 @@ pub enum OpenError {
     #[error(transparent)]
     Disk(#[from] DiskError),
     /// Written by a later version.
-    #[error("{} has format {found}, but this version supports up to {known}; start the version that wrote it, or a later one", .path.display())]
+    #[error("{} has format {found}, but this version supports up to {known}; start the version that wrote it, or a later one", shown(.path.display()))]
     NewerFormat {
         /// Which file.
         path: PathBuf,

@@ -9,6 +9,7 @@
 //! it was given is told apart from one that was torn ([`Damage`]). Nothing is
 //! papered over.
 
+mod anchor;
 mod damage;
 mod disk;
 mod dry;
@@ -21,6 +22,7 @@ mod notes;
 pub mod pace;
 pub mod sealed;
 
+pub use anchor::{Anchor, FileSystem, LockWatch, shown};
 pub use damage::Damage;
 pub use disk::{Aside, Disk, DiskFile, Ready, RealDisk, Work};
 pub use dry::DryDisk;

@@ -46,6 +46,11 @@ pub fn is_name(text: &str) -> bool {
     (1..=255).contains(&text.len()) && !text.chars().any(char::is_control)
 }
 
+/// The CRC-32C of `bytes`, which is the same in every release.
+pub fn checksum(bytes: &[u8]) -> u32 {
+    crc32c::crc32c(bytes)
+}
+
 /// What became of reading such a file.
 #[derive(Debug)]
 pub enum Loaded {

@@ -107,6 +107,7 @@ impl Applier {
                 }
             }
         }
+        self.directory.verify()?;
         self.write()?;
         self.table.flush(true)
     }
@@ -195,6 +196,7 @@ impl Applier {
 
     /// RocksDB gets what is pending.
     fn write(&mut self) -> Result<(), FatalError> {
+        self.directory.check()?;
         self.progress.space.measure(self.pending.bytes() as u64);
         // The lock keeps the collector from compacting a range before RocksDB has its deletions.
         let mut deletions = self

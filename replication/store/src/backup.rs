@@ -3,6 +3,7 @@
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use replicamq_log::Anchor;
 use replicamq_quorum::Position;
 use thiserror::Error;
 
@@ -15,6 +16,8 @@ use crate::{CheckpointError, CheckpointInfo, Store, files, outgoing_directory};
 pub struct BackupCheckpoint {
     pub info: CheckpointInfo,
     directory: Removed,
+    /// Keeps the path valid if the store closes first.
+    _anchor: Option<Anchor>,
 }
 
 #[derive(Debug)]
@@ -37,7 +40,11 @@ impl BackupCheckpoint {
         })?;
         let directory = Removed(parent.join(format!("{:016x}", rand::random::<u64>())));
         let info = store.checkpoint(&directory.0)?;
-        Ok(Self { info, directory })
+        Ok(Self {
+            info,
+            directory,
+            _anchor: Anchor::of(store.path()),
+        })
     }
 
     /// The directory with the files that `info` lists.

@@ -3,6 +3,7 @@
 
 use std::path::PathBuf;
 
+use replicamq_log::shown;
 use thiserror::Error;
 
 /// The first thing that was found. The store opens all the same, unfilled.
@@ -12,7 +13,7 @@ pub enum Damage {
     #[error(transparent)]
     Log(#[from] replicamq_log::Damage),
     /// RocksDB does not open.
-    #[error("the store in {} is damaged: {reason}", .path.display())]
+    #[error("the store in {} is damaged: {}", shown(.path.display()), shown(.reason))]
     Store {
         /// Its directory.
         path: PathBuf,

@@ -14,10 +14,14 @@
 //! damaged/   the last generation that did not open, for a human, until the node is filled
 //! staging/   where a checkpoint is gathered before it is installed
 //! outgoing/  checkpoints for replicas and backups
+//! tenure/    a directory for the process that has a shared directory open
 //! ```
 //!
 //! A generation is replaced by making the next one beside it and then rewriting
 //! CURRENT, which is one rename: a crash leaves the old one or the new.
+
+mod create;
+mod fence;
 
 use std::fs::{self, File};
 use std::io;
@@ -28,17 +32,20 @@ use std::time::Duration;
 
 use replicamq_log::sealed::{self, Loaded};
 use replicamq_log::{
-    Context, Damage as LogDamage, Disk, DiskError, Fill, Floor, Log, LogOptions, Notes, RealDisk,
-    Retention,
+    Anchor, Context, Damage as LogDamage, Disk, DiskError, FileSystem, Fill, Floor, Log,
+    LogOptions, Notes, RealDisk, Retention,
 };
 use replicamq_quorum::{Position, Sequence, VoterSet};
 use rustix::fs::{CWD, RenameFlags};
 
+pub(crate) use self::create::is_new;
+pub use self::create::store_id;
+use self::create::{create, make_generation};
+use self::fence::Tenure;
 use crate::identity::{self, Identity};
 use crate::lock::{self, Lock};
 use crate::options::SEGMENT_BYTES_MIN;
 use crate::store::Progress;
-use crate::table::Table;
 use crate::{ClusterError, Damage, OpenError, Options, SyncMode, files, privacy};
 
 pub(crate) const GENERATION: &str = "generation-";
@@ -50,6 +57,7 @@ pub(crate) const ASIDE: &str = "damaged";
 pub(crate) const STAND_IN: &str = "STAND-IN";
 pub(crate) const STAGING: &str = "staging";
 pub(crate) const OUTGOING: &str = "outgoing";
+pub(crate) const TENURE: &str = "tenure";
 pub(crate) const LOG: &str = "log";
 pub(crate) const STORE: &str = "store";
 
@@ -92,9 +100,13 @@ pub(crate) struct Small {
 /// The small files of an open directory.
 pub(crate) struct Directory {
     path: PathBuf,
-    /// Unlocks when it is dropped.
-    lock: Lock,
+    /// Set if `path` was built from one.
+    anchor: Option<Anchor>,
+    /// Set if a process on another machine may take the directory over.
+    tenure: Option<Arc<Tenure>>,
     notes: Notes,
+    /// Unlocks when it is dropped, after the tenure has ended.
+    lock: Lock,
     identity: Mutex<Identity>,
     /// Set if the node may go on without its store.
     pub(crate) joins_at_open: Option<u64>,
@@ -122,6 +134,14 @@ impl Locked {
     /// Reads what the directory is, or makes it one. True if it was made.
     pub(crate) fn open(mut self, options: &Options) -> Result<Begun, OpenError> {
         check_name(options)?;
+        let tenure = Anchor::of(&self.path)
+            .filter(|anchor| options.is_shared || anchor.file_system() == FileSystem::Nfs)
+            .map(|anchor| Tenure::begin(&anchor, self.lock.place()).map(Arc::new))
+            .transpose()?;
+        let disk: Arc<dyn Disk> = match &tenure {
+            Some(tenure) => Arc::clone(tenure) as _,
+            None => Arc::new(RealDisk),
+        };
         let created = is_new(&self.path)?;
         if created {
             create(&self.path, options)?;
@@ -133,11 +153,13 @@ impl Locked {
             identity,
             notes,
             damage,
-        } = Small::mend(&(Arc::new(RealDisk) as Arc<dyn Disk>), &self.path, options)?;
+        } = Small::mend(&disk, &self.path, options)?;
         privacy::restrict(&self.path, options.is_shared)
             .context("restrict access to", &self.path)?;
         let joins = identity.joins;
         let mut directory = self.with(identity, notes)?;
+        directory.tenure = tenure;
+        directory.fence()?;
         directory.joins_at_open = options.keeps_log.then_some(joins);
         Ok(Begun {
             directory,
@@ -158,6 +180,8 @@ impl Locked {
     fn with(self, identity: Identity, notes: Notes) -> Result<Directory, OpenError> {
         let Self { path, lock } = self;
         let directory = Directory {
+            anchor: Anchor::of(&path),
+            tenure: None,
             path,
             lock,
             notes,
@@ -220,6 +244,16 @@ impl Small {
 }
 
 impl Directory {
+    /// Fails if the directory or its lock is known to be lost. This never blocks.
+    pub(crate) fn check(&self) -> Result<(), DiskError> {
+        self.anchor.as_ref().map_or(Ok(()), Anchor::check)
+    }
+
+    /// Like [`Directory::check`], but asks the file system.
+    pub(crate) fn verify(&self) -> Result<(), DiskError> {
+        self.anchor.as_ref().map_or(Ok(()), Anchor::verify)
+    }
+
     pub(crate) fn notes(&self) -> &Notes {
         &self.notes
     }
@@ -466,7 +500,10 @@ impl Directory {
     /// Removes generations that do not count.
     fn remove_others(&self) -> Result<(), DiskError> {
         let current = self.generation_path();
-        for path in generations(&self.path)? {
+        let found = generations(&self.path)?;
+        // Without the lock, the list could include a successor's generation.
+        self.verify()?;
+        for path in found {
             if path != current {
                 files::remove_tree(&path)?;
             }
@@ -483,69 +520,6 @@ pub(crate) fn check_name(options: &Options) -> Result<(), OpenError> {
     Err(OpenError::NameInvalid {
         name: options.node.clone(),
     })
-}
-
-/// Whether nothing was made here yet, or not to the end.
-pub(crate) fn is_new(path: &Path) -> Result<bool, DiskError> {
-    let there = |name: &str| {
-        let path = path.join(name);
-        path.try_exists().context("look for", &path)
-    };
-    if there("CREATING")? {
-        return Ok(true);
-    }
-    let some = there(IDENTITY)? || there(CURRENT)? || there("PROMISE")?;
-    Ok(!some && generations(path)?.is_empty())
-}
-
-fn create(path: &Path, options: &Options) -> Result<(), OpenError> {
-    let marker = path.join("CREATING");
-    File::create(&marker)
-        .and_then(|file| file.sync_all())
-        .context("create", &marker)?;
-    files::sync_directory(path)?;
-    for name in [IDENTITY, CURRENT, "PROMISE"] {
-        files::remove(&path.join(name))?;
-    }
-    for generation in generations(path)? {
-        files::remove_tree(&generation)?;
-    }
-    make_generation(&generation_path(path, 1), options)?;
-    let identity = Identity::create(&options.node)?;
-    sealed::store(
-        &RealDisk,
-        &path.join(IDENTITY),
-        identity::KIND,
-        &identity.fields(),
-    )?;
-    let fill = if options.created_unfilled {
-        Fill::Unfilled
-    } else {
-        Fill::Filled
-    };
-    Notes::create(&RealDisk, path, fill)?;
-    files::remove(&marker)?;
-    Ok(files::sync_directory(path)?)
-}
-
-/// An empty log and an empty store.
-fn make_generation(path: &Path, options: &Options) -> Result<(), OpenError> {
-    let log_options = log_options(path, options);
-    let floor = Floor::default();
-    privacy::create_subdirectory(&log_options.directory).context("create the directory", path)?;
-    drop(Log::create(
-        log_options,
-        floor.applied,
-        floor.history.clone(),
-    )?);
-    let store = path.join(STORE);
-    let made = Table::create(&store, options, &floor);
-    made.map_err(|error| OpenError::Store {
-        path: store,
-        reason: error.into_reason(),
-    })?;
-    files::sync_directory(path)?;
-    Ok(())
 }
 
 pub(crate) fn log_options(generation: &Path, options: &Options) -> LogOptions {

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use replicamq_log::{DiskError, LogError, remedy};
+use replicamq_log::{DiskError, LogError, remedy, shown};
 use replicamq_quorum::Sequence;
 use thiserror::Error;
 
@@ -95,7 +95,7 @@ pub enum FatalError {
     #[error(transparent)]
     Log(LogError),
     /// RocksDB failed.
-    #[error("cannot {operation} the store in {}: {reason}; {}", .path.display(), advice(.reason, "check the disk (dmesg, smartctl)"))]
+    #[error("cannot {operation} the store in {}: {}; {}", shown(.path.display()), shown(.reason), advice(.reason, "check the disk (dmesg, smartctl)"))]
     Store {
         /// What was tried, as a verb.
         operation: &'static str,
@@ -105,7 +105,7 @@ pub enum FatalError {
         reason: String,
     },
     /// RocksDB found a bad checksum.
-    #[error("the store in {} is damaged: {reason}", .path.display())]
+    #[error("the store in {} is damaged: {}", shown(.path.display()), shown(.reason))]
     StoreDamaged {
         /// Its directory.
         path: PathBuf,
@@ -195,15 +195,21 @@ pub enum OpenError {
     #[error(transparent)]
     Disk(#[from] DiskError),
     /// Another process has it open.
-    #[error("{} is in use by process {}; stop that process, or choose another directory", .directory.display(), .holder)]
+    #[error("{} is in use by process {}; stop that process, or choose another directory", shown(.directory.display()), .holder)]
     Locked {
         /// Which directory.
         directory: PathBuf,
         /// The process that holds it, as it wrote itself down.
         holder: String,
     },
+    /// A process that has lost the lock is still changing the files.
+    #[error("{} is still being written by a former master; stop that process", shown(.directory.display()))]
+    StillWritten {
+        /// Which directory.
+        directory: PathBuf,
+    },
     /// The directory was copied, or the node renamed.
-    #[error("{} belongs to node {found:?}, not {wanted:?}; each node needs a directory of its own: choose another, or give the node its old name", .directory.display())]
+    #[error("{} belongs to node {found:?}, not {wanted:?}; each node needs a directory of its own: choose another, or give the node its old name", shown(.directory.display()))]
     OtherNode {
         /// Which directory.
         directory: PathBuf,
@@ -213,7 +219,7 @@ pub enum OpenError {
         wanted: String,
     },
     /// Written by a later version.
-    #[error("{} has format {found}, but this version supports up to {known}; start the version that wrote it, or a later one", .path.display())]
+    #[error("{} has format {found}, but this version supports up to {known}; start the version that wrote it, or a later one", shown(.path.display()))]
     NewerFormat {
         /// Which file.
         path: PathBuf,
@@ -223,19 +229,19 @@ pub enum OpenError {
         known: u32,
     },
     /// One of the files that say what the directory is.
-    #[error("{} is missing or damaged, so the contents of the directory cannot be identified; move the directory away and keep it, because it may be the best copy. Then start a cluster node with an empty directory to resynchronize from the master, or restore a standalone broker from a backup", .path.display())]
+    #[error("{} is missing or damaged, so the contents of the directory cannot be identified; move the directory away and keep it, because it may be the best copy. Then start a cluster node with an empty directory to resynchronize from the master, or restore a standalone broker from a backup", shown(.path.display()))]
     Unreadable {
         /// Which file.
         path: PathBuf,
     },
     /// Whose directory it is.
-    #[error("{} is missing or damaged, so the owner of the directory is unknown; if it belongs to this broker, reclaim it with replicamq cluster accept-loss --directory {}, or with the broker's --config", .path.display(), .path.parent().unwrap_or(.path).display())]
+    #[error("{} is missing or damaged, so the owner of the directory is unknown; if it belongs to this broker, reclaim it with replicamq cluster accept-loss --directory {}, or with the broker's --config", shown(.path.display()), shown(.path.parent().unwrap_or(.path).display()))]
     Unidentified {
         /// Which file.
         path: PathBuf,
     },
     /// RocksDB does not open, for a reason other than damage.
-    #[error("cannot open the store in {}: {reason}; {}", .path.display(), advice(.reason, "fix the cause"))]
+    #[error("cannot open the store in {}: {}; {}", shown(.path.display()), shown(.reason), advice(.reason, "fix the cause"))]
     Store {
         /// Its directory.
         path: PathBuf,
@@ -243,7 +249,7 @@ pub enum OpenError {
         reason: String,
     },
     /// A restore into the directory failed or was interrupted.
-    #[error("{} holds an unfinished restore; run `replicamq restore` again, or delete the directory to start without messages", .directory.display())]
+    #[error("{} holds an unfinished restore; run `replicamq restore` again, or delete the directory to start without messages", shown(.directory.display()))]
     UnfinishedRestore {
         /// Which directory.
         directory: PathBuf,
@@ -296,7 +302,7 @@ pub enum ClusterError {
 #[derive(Debug, Error)]
 pub enum CheckpointError {
     /// The system refused what a checkpoint needs.
-    #[error("cannot create a snapshot in {}: {reason}; {}", .directory.display(), remedy_in(.reason).unwrap_or("check that the disk is mounted and that no other process changes the node's directory"))]
+    #[error("cannot create a snapshot in {}: {}; {}", shown(.directory.display()), shown(.reason), remedy_in(.reason).unwrap_or("check that the disk is mounted and that no other process changes the node's directory"))]
     Refused {
         /// Where it was to be.
         directory: PathBuf,
@@ -304,7 +310,7 @@ pub enum CheckpointError {
         reason: String,
     },
     /// The store's own files are damaged or missing.
-    #[error("the store in {} is damaged: {reason}", .path.display())]
+    #[error("the store in {} is damaged: {}", shown(.path.display()), shown(.reason))]
     StoreDamaged {
         /// Its directory.
         path: PathBuf,
@@ -323,7 +329,7 @@ pub enum InstallError {
     #[error(transparent)]
     Open(#[from] OpenError),
     /// The staged files are not the checkpoint that was announced.
-    #[error("the snapshot in {} does not match its description: {reason}; download it again", .staging.display())]
+    #[error("the snapshot in {} does not match its description: {}; download it again", shown(.staging.display()), shown(.reason))]
     NotAsAnnounced {
         /// Where it was staged.
         staging: PathBuf,
@@ -331,7 +337,7 @@ pub enum InstallError {
         reason: String,
     },
     /// The tables are damaged.
-    #[error("the tables of the snapshot in {} are damaged, and so are the master's: {reason}", .staging.display())]
+    #[error("the tables of the snapshot in {} are damaged, and so are the master's: {}", shown(.staging.display()), shown(.reason))]
     Rotten {
         /// Where it was staged.
         staging: PathBuf,

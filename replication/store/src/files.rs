@@ -13,7 +13,7 @@ pub(crate) fn sync_directory(path: &Path) -> Result<(), DiskError> {
 }
 
 /// Creates a private directory and its missing parents, and syncs their entries.
-pub(crate) fn create_directories(path: &Path) -> Result<(), DiskError> {
+pub fn create_directories(path: &Path) -> Result<(), DiskError> {
     let missing = path
         .ancestors()
         .filter(|path| !path.as_os_str().is_empty())

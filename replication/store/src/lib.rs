@@ -47,10 +47,11 @@ pub use aside::Aside;
 pub use backup::{BackupCheckpoint, VerifiedCheckpoint};
 pub use budget::DiskBudget;
 pub use damage::Damage;
-pub use directory::{outgoing_directory, owner, staging_directory};
+pub use directory::{outgoing_directory, owner, staging_directory, store_id};
 pub(crate) use error::{CheckpointError, ClusterError, InstallError};
 pub use error::{FatalError, OpenError, is_volume_full};
 pub use event::{Load, ReadLog, StoreEvent};
+pub use files::create_directories;
 pub use identity::Identity;
 pub use install::{
     give_up, give_up_tables, install, leave_cluster_if_unused, replace_store, verify,

@@ -22,7 +22,7 @@ use std::io::{self, Read};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
-use replicamq_log::{Context, DiskError, sealed};
+use replicamq_log::{Anchor, Context, DiskError, LockWatch, sealed};
 use rustix::fs::FlockOperation;
 
 use crate::OpenError;
@@ -39,6 +39,7 @@ const INCARNATION: &str = "incarnation ";
 
 /// The file, locked until this is dropped.
 pub(crate) struct Lock {
+    watch: Option<LockWatch>,
     file: Held,
     path: PathBuf,
     /// Where it lies; `None` if the system does not say.
@@ -68,7 +69,8 @@ impl Lock {
         )?;
         let place = place(&file.0).context("inspect", &path)?;
         let text = read(&file.0).context("read", &path)?;
-        let lock = Self {
+        let mut lock = Self {
+            watch: None,
             incarnation: None,
             predecessors: incarnations(&text, place.as_deref()),
             file,
@@ -76,6 +78,8 @@ impl Lock {
             place,
         };
         lock.write()?;
+        let watch = Anchor::of(directory).map(|anchor| anchor.watch(&lock.file.0, &lock.path));
+        lock.watch = watch.transpose().context("watch", &lock.path)?;
         Ok(lock)
     }
 
@@ -90,6 +94,10 @@ impl Lock {
 
     pub(crate) fn predecessors(&self) -> &[String] {
         &self.predecessors
+    }
+
+    pub(crate) fn place(&self) -> Option<&str> {
+        self.place.as_deref()
     }
 
     fn write(&self) -> Result<(), DiskError> {

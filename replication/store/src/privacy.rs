@@ -8,7 +8,7 @@ use std::io::{
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use crate::directory::{ASIDE, GENERATION, OUTGOING, STAGING};
+use crate::directory::{ASIDE, GENERATION, OUTGOING, STAGING, TENURE};
 
 const OTHERS: u32 = 0o007;
 const GROUP: u32 = 0o070;
@@ -50,7 +50,7 @@ pub(crate) fn restrict(path: &Path, is_shared: bool) -> io::Result<()> {
         }
         let name = entry.file_name();
         let name = name.to_string_lossy();
-        if name.starts_with(GENERATION) || [ASIDE, OUTGOING, STAGING].contains(&&*name) {
+        if name.starts_with(GENERATION) || [ASIDE, OUTGOING, STAGING, TENURE].contains(&&*name) {
             own.push(entry.path());
         } else {
             is_dedicated &= NEUTRAL.contains(&&*name);

@@ -37,9 +37,10 @@ pub type Notify = Arc<dyn Fn(StoreEvent) + Send + Sync>;
 /// Log and store of one node. Dropping it, like [`Store::close`], carries out
 /// what was asked, flushes, and ends the threads.
 pub struct Store {
-    pub(crate) directory: Arc<Directory>,
     /// `None` if it was opened with its log alone.
     pub(crate) table: Option<Arc<Table>>,
+    /// Dropped after the tables, which must be closed before the lock is released.
+    pub(crate) directory: Arc<Directory>,
     salvage_id: Option<Vec<u8>>,
     pub(crate) index: Arc<Index>,
     progress: Arc<Progress>,

@@ -72,6 +72,13 @@ impl Writer {
                 Some(command) => Ok(command),
                 None => commands.recv_timeout(UPKEEP_EVERY),
             };
+            let is_due = pace.due();
+            // An open segment stays writable after the directory is lost.
+            if is_due {
+                self.directory.verify()?;
+            } else {
+                self.directory.check()?;
+            }
             match command {
                 Ok(Command::Append(entries)) => held = self.append(&entries, commands)?,
                 Ok(Command::Truncate(keep)) => self.truncate(keep)?,
@@ -79,7 +86,7 @@ impl Writer {
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => break,
             }
-            if pace.due() {
+            if is_due {
                 self.sync()?;
                 self.log.sync_mark()?;
                 self.adapt_to_space(0)?;
@@ -89,6 +96,7 @@ impl Writer {
                 waits.store(unneeded.0, Ordering::Release);
             }
         }
+        self.directory.verify()?;
         self.log.sync()?;
         self.log.sync_mark()?;
         if self.sync == SyncMode::Memory {
@@ -125,6 +133,8 @@ impl Writer {
             self.timed_sync()?;
         }
         self.logged();
+        // The report may have found that the lock is lost.
+        self.directory.check()?;
         self.log.mark()?;
         self.log.prepare();
         self.trim()?;

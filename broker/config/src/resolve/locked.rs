@@ -37,12 +37,13 @@ impl Resolver {
         }
         if store == StoreKind::Shared && keys.shared_directory.is_none() {
             let problem = "store = \"shared\" requires shared_directory, which is not set";
-            return Err(self.refuse("store", problem.to_owned()).cure(
-                "set shared_directory to a directory that every broker mounts; directory is not used",
-            ));
+            return Err(self
+                .refuse("store", problem.to_owned())
+                .cure("set shared_directory to a directory that every broker mounts"));
         }
         // The systemd unit and the container image always set the variable.
-        if keys.sql_journal != Some(true)
+        if store == StoreKind::Sql
+            && keys.sql_journal != Some(true)
             && self.keys.directory.take().is_some()
             && !matches!(self.origins.of("directory"), Origin::Variable { .. })
         {

@@ -43,7 +43,7 @@ fn both_stores_have_their_own_defaults() {
         assert_eq!(config.limits.store_bytes_max, limit);
         assert!(config.has_standbys() && config.update_cluster_clients && !config.adopts_node);
         assert_eq!(loaded.warnings, [""; 0]);
-        assert!(!loaded.to_toml().contains("\ndirectory"));
+        assert_eq!(loaded.to_toml().contains("\ndirectory"), base == SHARED);
         let again = load(&loaded.to_toml(), "").unwrap();
         assert_eq!(again.config.settings, config.settings);
     }
@@ -70,7 +70,8 @@ fn the_shared_directory_replaces_the_data_directory() {
     )
     .unwrap();
     assert_eq!(loaded.config.directory, Path::new("/home/mq/a"));
-    assert!(loaded.warnings[0].starts_with("directory (node.toml:3) is ignored"));
+    assert_eq!(loaded.config.private_directory, Some("/b".into()));
+    assert_eq!(loaded.warnings, [""; 0]);
     let relative = load("store = 'shared'\n", "shared_directory = 'a'").unwrap();
     assert!(relative.config.directory.is_absolute());
 }
@@ -80,11 +81,15 @@ fn a_directory_from_the_environment_is_ignored_silently() {
     // Any variable that is set serves as the source; the test cannot change the environment.
     let command = Keys::augment_args(Command::new("serve"));
     let command = command.mut_arg("directory", |directory| directory.env("PATH"));
-    let matches = command.get_matches_from(["serve", "--store=shared", "--shared-directory=/a"]);
+    let matches = command.get_matches_from([
+        "serve",
+        "--store=sql",
+        "--sql-url=postgres://mq@localhost/mq",
+    ]);
     let keys = Keys::from_arg_matches(&matches).unwrap();
     assert!(keys.directory.is_some());
     let loaded = resolved(keys, Origins::from_matches(&matches)).unwrap();
-    assert_eq!(loaded.config.directory, Path::new("/a"));
+    assert!(!loaded.config.uses_directory());
     assert_eq!(loaded.warnings, [""; 0]);
 }
 

@@ -2,8 +2,9 @@
 
 use std::path::PathBuf;
 
-use super::Resolver;
+use super::{Resolver, Surroundings};
 use crate::StoreKind;
+use crate::address::HostName;
 use crate::refusal::Refusal;
 use crate::value::{Bytes, Durability, Share, SyncMode};
 
@@ -48,19 +49,47 @@ impl Resolver {
             .cure(&format!("set store = \"{owner}\", or remove {key}")))
     }
 
+    pub(super) fn identity(&mut self, surroundings: &Surroundings) -> (String, String, PathBuf) {
+        let of_machine = || {
+            let name = surroundings.hostname.as_deref().map_or("", str::trim);
+            name.parse()
+                .unwrap_or_else(|_| HostName("localhost".to_owned()))
+        };
+        let clustered = self.keys.zk_address.is_some();
+        let hostname = self.keys.hostname.get_or_insert_with(of_machine).clone();
+        let node = self
+            .keys
+            .node
+            .get_or_insert_with(|| hostname.node_name())
+            .clone();
+        let own = match self.keys.store {
+            Some(StoreKind::Sql) => "sql-journal",
+            Some(StoreKind::Shared) => "shared",
+            _ if clustered => &node.0,
+            _ => "standalone",
+        };
+        let home = || surroundings.data_home.join("replicamq").join(own);
+        let directory = self.keys.directory.get_or_insert_with(home).clone();
+        (hostname.0, node.0, directory)
+    }
+
     /// Checks the directory that the store uses, and returns it. A store without one gets `directory` back unchecked.
+    /// The second result is the private directory of a shared store.
     pub(super) fn store_directory(
         &mut self,
         store: StoreKind,
         directory: PathBuf,
-    ) -> Result<PathBuf, Refusal> {
+    ) -> Result<(PathBuf, Option<PathBuf>), Refusal> {
         if store == StoreKind::Replicated || self.keys.sql_journal == Some(true) {
             self.check_directory("directory", &directory)?;
             self.warn_of_activemq_store(&directory);
-        } else {
+        } else if store != StoreKind::Shared {
             self.keys.directory = None;
         }
-        Ok(self.shared_directory()?.unwrap_or(directory))
+        Ok(match self.shared_directory()? {
+            Some(shared) => (shared, Some(directory)),
+            None => (directory, None),
+        })
     }
 
     fn memory_store(&mut self) -> Result<(), Refusal> {

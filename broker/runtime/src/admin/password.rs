@@ -11,6 +11,7 @@ use base64::prelude::BASE64_URL_SAFE_NO_PAD as BASE64;
 use password_auth::{generate_hash, is_hash_obsolete};
 use rand::distr::{Alphanumeric, SampleString};
 use replicamq_config::{Config, ListedPassword, ListedUser};
+use replicamq_storage::Mount;
 use sha2::{Digest, Sha256};
 
 use crate::base::private_file;
@@ -45,7 +46,7 @@ pub(super) fn load_or_generate(config: &Config) -> Hashed {
     }
     let password = generate();
     let hashed = hash(password.as_bytes());
-    let validity = store(path.as_deref(), &BASE64.encode(hashed));
+    let validity = store(config, FILE, &BASE64.encode(hashed));
     tracing::warn!(target: "console_password", "generated a console password for the user admin: {password} ({validity})");
     hashed
 }
@@ -72,7 +73,7 @@ pub(super) fn load_or_generate_user(config: &Config) -> ListedUser {
     let hash = stored.unwrap_or_else(|| {
         let password = generate();
         let hash = generate_hash(&password);
-        let validity = store(path.as_deref(), &hash);
+        let validity = store(config, USER_FILE, &hash);
         tracing::warn!(target: "console_password", "generated a messaging password for the user {USER}: {password} ({validity})");
         hash
     });
@@ -88,8 +89,8 @@ fn path(config: &Config, name: &str) -> Option<PathBuf> {
 }
 
 /// Stores the hash of a new password, and says for the log how long the password is valid.
-fn store(path: Option<&Path>, hash: &str) -> String {
-    match path.map(|path| write(path, hash)) {
+fn store(config: &Config, name: &str, hash: &str) -> String {
+    match config.uses_directory().then(|| write(config, name, hash)) {
         Some(Ok(())) => "it is not shown again".to_owned(),
         Some(Err(error)) => {
             format!("it is valid until the broker stops, because it cannot be stored: {error}")
@@ -109,10 +110,9 @@ fn read(path: &Path) -> Option<Hashed> {
 }
 
 /// A partly written file is unreadable, and is replaced at the next start.
-fn write(path: &Path, hash: &str) -> io::Result<()> {
-    // The messaging user is generated before the store creates the directory.
-    path.parent().map_or(Ok(()), fs::create_dir_all)?;
-    let mut file = private_file::create(path)?;
+fn write(config: &Config, name: &str, hash: &str) -> io::Result<()> {
+    let anchor = Mount::anchor(config)?;
+    let mut file = private_file::create(&anchor.path().join(name))?;
     writeln!(file, "{hash}")?;
     file.sync_all()
 }

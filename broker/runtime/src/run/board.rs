@@ -11,7 +11,7 @@ use replicamq_quorum::{NodeId, Quorum, Role};
 use replicamq_storage::Usage;
 
 use crate::admin::convert::{self, absent, fill_own, fill_replica, name, waiting};
-use crate::admin::{AdminError, Answer, Asked, VOLUME_FULL, drift};
+use crate::admin::{AdminError, Answer, Asked, Closure, drift};
 use crate::run::group::GroupView;
 use crate::run::network::Network;
 use crate::run::{formats, without_master};
@@ -275,12 +275,28 @@ impl Board {
         drop(reply.send(Ok(answer)));
     }
 
-    /// Answers while the store is closed for lack of space.
-    pub(crate) fn answer_volume_full(&self, asked: Asked, reason: &str, config: &Config) {
+    /// Answers while the store is closed.
+    pub(crate) fn answer_closed(
+        &self,
+        asked: Asked,
+        closure: Closure,
+        reason: &str,
+        config: &Config,
+    ) {
         let Asked::Status(reply) = asked else {
             return asked.fail(AdminError::Unavailable(reason.to_owned()));
         };
-        let mut answer = self.waiting("this node's store is closed, because its volume is full");
+        let (cause, remedy) = match closure {
+            Closure::VolumeFull => (
+                "its volume is full",
+                "Free space or inodes, enlarge the volume, or raise the quota. The node then continues by itself. Never delete files in the data directory.",
+            ),
+            Closure::StorageMissing => (
+                "its storage is missing",
+                "Mount the storage, or move the directory back. The node then continues by itself.",
+            ),
+        };
+        let mut answer = self.waiting(&format!("this node's store is closed, because {cause}"));
         let status = &mut answer.status;
         if config.sql.is_some() || config.has_standbys() {
             status.zookeeper = ZooKeeperState::Unused.to_string();
@@ -288,14 +304,14 @@ impl Board {
             status.zookeeper = ZooKeeperState::Standalone.to_string();
         }
         for own in &mut status.members {
-            own.is_short_of_space = true;
+            own.is_short_of_space = closure == Closure::VolumeFull;
             own.client_addresses.clone_from(&self.client_addresses);
         }
         status.problems.push(wire::Problem {
-            code: VOLUME_FULL.to_owned(),
+            code: closure.code().to_owned(),
             severity: "critical".to_owned(),
             summary: format!("{} has closed its store, because {reason}.", self.node),
-            remedy: "Free space or inodes, enlarge the volume, or raise the quota. The node then continues by itself. Never delete files in the data directory.".to_owned(),
+            remedy: remedy.to_owned(),
         });
         drop(reply.send(Ok(answer)));
     }

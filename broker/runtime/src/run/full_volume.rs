@@ -1,25 +1,19 @@
-//! Keeps the process running while its volume is full.
+//! Decides when a store is reopened after its volume was full.
 //!
 //! A write that failed is never repeated, because the page cache cannot be trusted afterward. The node has closed its
 //! clients and its store when it gets here, and later opens the store as a new process would.
 
 mod probe;
 
-use std::pin::pin;
 use std::time::Duration;
 
 use replicamq_config::Config;
-use replicamq_quorum::NodeId;
-use replicamq_storage::is_volume_full;
+use replicamq_storage::{Anchor, is_volume_full};
 use replicamq_transport::clock;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use self::probe::Need;
-use super::Process;
-use super::engine::stopped;
-use crate::admin::Readiness;
-use crate::listener::Reserved;
 
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -31,7 +25,7 @@ const SCARCE_RETRY_MS: u64 = 30_000;
 
 /// Decides when the store is reopened. Times are on the monotonic clock.
 #[derive(Debug, Default)]
-struct Retry {
+pub(super) struct Retry {
     reopened_ms: Option<u64>,
     pause: Duration,
 }
@@ -53,19 +47,27 @@ impl Retry {
         self.pause
     }
 
-    async fn until_space(&mut self, config: &Config) -> anyhow::Result<()> {
+    /// Also ends when the directory is replaced, as by a larger volume.
+    pub(super) async fn until_space(
+        &mut self,
+        config: &Config,
+        anchor: Option<Anchor>,
+    ) -> anyhow::Result<()> {
+        let directory = anchor.as_ref().map_or(&*config.directory, Anchor::path);
         #[cfg(feature = "rocksdb")]
         if config.sql.is_none() {
-            let options = replicamq_store::Options::new(&config.directory, &config.node);
+            let options = replicamq_store::Options::new(directory, &config.node);
             spawn_blocking(move || replicamq_store::release_space(&options)).await?;
         }
         sleep(self.next_pause(clock::monotonic_ms())).await;
         loop {
-            let (directory, need) = (config.directory.clone(), self.need(clock::monotonic_ms()));
+            let (directory, need) = (directory.to_owned(), self.need(clock::monotonic_ms()));
+            let anchor = anchor.clone();
+            let is_over = move || {
+                anchor.is_some_and(|it| it.verify().is_err()) || probe::has_space(&directory, need)
+            };
             // A journal opens without free space, and only then deletes the segments that the database has.
-            if (config.sql.is_some() && need == Need::Minimal)
-                || spawn_blocking(move || probe::has_space(&directory, need)).await?
-            {
+            if (config.sql.is_some() && need == Need::Minimal) || spawn_blocking(is_over).await? {
                 self.reopened_ms = Some(clock::monotonic_ms());
                 return Ok(());
             }
@@ -75,56 +77,9 @@ impl Retry {
 }
 
 /// `None` for an error with another cause.
-fn full_volume_reason(error: &anyhow::Error) -> Option<String> {
+pub(super) fn full_volume_reason(error: &anyhow::Error) -> Option<String> {
     let cause = error.chain().find(|cause| is_volume_full(*cause))?;
     Some(format!("the volume is full: {cause}"))
-}
-
-impl Process {
-    /// Runs the node until it is told to stop, or fails for another reason than a full volume.
-    pub(super) async fn supervise(&mut self, ports: &mut Vec<Reserved>) -> anyhow::Result<()> {
-        let mut retry = Retry::default();
-        let port_count = ports.len();
-        loop {
-            let Err(error) = Box::pin(self.live_all(ports)).await else {
-                return Ok(());
-            };
-            // A node that has lost its client ports could never serve again.
-            let Some(reason) = full_volume_reason(&error).filter(|_| ports.len() == port_count)
-            else {
-                return Err(error);
-            };
-            self.wait_for_space(&reason, &mut retry).await?;
-            if *self.stop.borrow() {
-                return Ok(());
-            }
-            tracing::info!("reopening the store");
-        }
-    }
-
-    /// Answers operators until the store can be reopened, or the broker is told to stop.
-    async fn wait_for_space(&mut self, reason: &str, retry: &mut Retry) -> anyhow::Result<()> {
-        tracing::error!("{reason}. The store is closed, and reopens when there is free space");
-        self.progress.volume_full(reason);
-        let board = self.board(&NodeId::new(&self.config.node));
-        let report = |readiness| {
-            self.monitor
-                .vitals()
-                .report(readiness, clock::monotonic_ms());
-        };
-        report(Readiness::VolumeFull);
-        let mut space = pin!(retry.until_space(&self.config));
-        loop {
-            tokio::select! {
-                () = stopped(&mut self.stop) => return Ok(()),
-                Some(asked) = self.asked.recv() => board.answer_volume_full(asked, reason, &self.config),
-                found = &mut space => {
-                    report(Readiness::Starting);
-                    return found;
-                }
-            }
-        }
-    }
 }
 
 #[cfg(test)]

@@ -11,12 +11,10 @@ mod directory;
 mod roster;
 mod seat;
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use replicamq_cluster::OlderNodes;
-use replicamq_config::Config;
 use replicamq_core::Difference;
 use replicamq_storage::Roster;
 use tokio::sync::watch;
@@ -26,9 +24,9 @@ use tokio::time::{sleep, timeout};
 pub(crate) use self::roster::GroupView;
 use self::roster::{Record, older_brokers};
 pub(crate) use self::seat::{LockLost, Seat};
+use super::Process;
 use super::engine::stopped;
 use super::start::Backend;
-use crate::admin::Monitor;
 use crate::progress::Progress;
 
 /// The time between two attempts to take the lock.
@@ -78,14 +76,14 @@ type Parts = (Box<dyn Lock>, Box<dyn Registry>);
     not(any(feature = "rocksdb", feature = "sql")),
     expect(unused_variables, reason = "the stores of other features use them")
 )]
-fn parts(config: &Config, process: &str, monitor: &Arc<Monitor>) -> Option<Parts> {
+fn parts(process: &Process) -> Option<Parts> {
     #[cfg(feature = "rocksdb")]
-    if config.store == replicamq_config::StoreKind::Shared {
-        return Some(directory::parts(config, process, monitor));
+    if process.config.store == replicamq_config::StoreKind::Shared {
+        return Some(directory::parts(process));
     }
     #[cfg(feature = "sql")]
-    if config.sql.is_some() {
-        return Some(database::parts(config, process, monitor));
+    if process.config.sql.is_some() {
+        return Some(database::parts(process));
     }
     None
 }
@@ -109,13 +107,9 @@ pub(super) struct Group {
 
 impl Group {
     /// `None` for a store without a lock.
-    pub(super) fn start(
-        config: &Config,
-        process: &str,
-        monitor: &Arc<Monitor>,
-        progress: Progress,
-    ) -> Option<Self> {
-        let (lock, registry) = parts(config, process, monitor)?;
+    pub(super) fn start(process: &Process) -> Option<Self> {
+        let config = &process.config;
+        let (lock, registry) = parts(process)?;
         let (is_listed, listing) = watch::channel(None);
         let (record, records) = watch::channel(Record::of(config));
         let (rosters, roster) = watch::channel(Roster::default());
@@ -123,14 +117,14 @@ impl Group {
         announcer.spawn(announce(registry, listing, records, rosters));
         Some(Self {
             lock,
-            process: process.to_owned(),
+            process: process.incarnation.clone(),
             waits_alone: config.sql.is_some()
                 && config.compatibility.selects(Difference::SqlOutage),
             is_listed,
             record,
             roster,
             obstacle: watch::Sender::default(),
-            progress,
+            progress: process.progress.clone(),
             announcer,
             closing: JoinSet::new(),
         })

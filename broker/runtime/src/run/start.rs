@@ -133,9 +133,7 @@ impl Process {
 
     /// Runs one life after another, until the broker is told to stop.
     pub(super) async fn live_all(&mut self, ports: &mut Vec<Reserved>) -> anyhow::Result<()> {
-        let progress = self.progress.clone();
-        if let Some(group) = Group::start(&self.config, &self.incarnation, &self.monitor, progress)
-        {
+        if let Some(group) = Group::start(self) {
             return Box::pin(self.live_in(group, ports)).await;
         }
         loop {

@@ -9,6 +9,7 @@ use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
+use replicamq_log::{Anchor, shown};
 use rustix::fs::{FlockOperation, flock};
 
 use super::GROUP;
@@ -32,10 +33,12 @@ pub(super) struct LockedFile {
 pub struct MasterLock {
     locked: LockedFile,
     process: String,
+    /// The paths of both lock files under the directory's name, so that a check also notices a changed mount.
+    master_lock: PathBuf,
     store_lock: PathBuf,
     store_lock_id: OnceLock<FileId>,
-    /// The first failed check. A lock that was lost stays lost, even if its file comes back.
-    lost: OnceLock<String>,
+    /// The first failed check revokes it. A lock that was lost stays lost, even if its file comes back.
+    anchor: Anchor,
 }
 
 impl LockedFile {
@@ -78,10 +81,9 @@ impl Drop for LockedFile {
 }
 
 impl MasterLock {
-    /// Takes the lock for `process`, unless another broker holds it. Creates the directory if it is missing.
-    pub fn try_take(directory: &Path, process: &str) -> io::Result<Option<Self>> {
-        replicamq_store::create_private(directory, true)?;
-        let group = directory.join(GROUP);
+    /// Takes the lock for `process`, unless another broker holds it.
+    pub fn try_take(anchor: &Anchor, process: &str) -> io::Result<Option<Self>> {
+        let group = anchor.path().join(GROUP);
         fs::create_dir_all(&group)?;
         let Some(locked) = LockedFile::try_lock(group.join(MASTER_LOCK))? else {
             return Ok(None);
@@ -90,27 +92,27 @@ impl MasterLock {
         Ok(Some(Self {
             locked,
             process: process.to_owned(),
-            store_lock: directory.join(STORE_LOCK),
+            master_lock: anchor.name().join(GROUP).join(MASTER_LOCK),
+            store_lock: anchor.name().join(STORE_LOCK),
             store_lock_id: OnceLock::new(),
-            lost: OnceLock::new(),
+            anchor: anchor.clone(),
         }))
     }
 
     /// Includes the store's own lock file in all later checks. The store must be open.
     pub(super) fn watch_store_lock(&self) -> io::Result<()> {
-        let id = id_of(&File::open(&self.store_lock)?)?;
+        let id = id_of(&File::open(self.anchor.path().join(STORE_LOCK))?)?;
         self.store_lock_id.get_or_init(|| id);
         Ok(())
     }
 
     /// Fails, with the reason, if a lock file was removed or replaced.
     pub fn verify(&self) -> Result<(), String> {
-        if let Some(reason) = self.lost.get() {
-            return Err(reason.clone());
+        if let Some(reason) = self.anchor.loss() {
+            return Err(reason.to_owned());
         }
         let store_lock = self.store_lock_id.get();
-        let verified = self.locked.verify();
-        verified
+        verify(&self.master_lock, self.locked.id)
             .and_then(|()| store_lock.map_or(Ok(()), |id| verify(&self.store_lock, *id)))
             .map_err(|reason| self.lose(reason))
     }
@@ -121,14 +123,14 @@ impl MasterLock {
         let file = &self.locked.file;
         let written = file.write_all_at(format!("{} {stamp}", self.process).as_bytes(), 0);
         written.and_then(|()| file.sync_data()).map_err(|error| {
-            let path = self.locked.path.display();
+            let path = self.master_lock.display();
             self.lose(format!("cannot write the lock file {path}: {error}"))
         })?;
         self.verify()
     }
 
     fn lose(&self, reason: String) -> String {
-        self.lost.get_or_init(|| reason).clone()
+        self.anchor.revoke(reason).to_owned()
     }
 }
 
@@ -145,7 +147,7 @@ fn verify(path: &Path, expected: FileId) -> Result<(), String> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => "was removed".to_owned(),
         Err(error) => format!("cannot be checked: {error}"),
     };
-    Err(format!("the lock file {} {problem}", path.display()))
+    Err(format!("the lock file {} {problem}", shown(path.display())))
 }
 
 #[cfg(test)]
@@ -155,7 +157,8 @@ mod tests {
     #[test]
     fn a_second_broker_in_the_same_process_waits_for_the_first() {
         let directory = tempfile::tempdir().unwrap();
-        let take = |process| MasterLock::try_take(directory.path(), process).unwrap();
+        let anchor = Anchor::open(directory.path()).unwrap();
+        let take = |process| MasterLock::try_take(&anchor, process).unwrap();
         let first = take("first").unwrap();
         // A check opens and closes the file, which must not release the lock.
         first.renew(1).unwrap();
@@ -167,12 +170,12 @@ mod tests {
     #[test]
     fn a_lock_stays_lost_when_its_file_comes_back() {
         let directory = tempfile::tempdir().unwrap();
-        let lock = MasterLock::try_take(directory.path(), "a");
+        let lock = MasterLock::try_take(&Anchor::open(directory.path()).unwrap(), "a");
         let lock = lock.unwrap().unwrap();
         let aside = directory.path().join("aside");
-        fs::rename(lock.locked.path(), &aside).unwrap();
+        fs::rename(&lock.master_lock, &aside).unwrap();
         assert!(lock.verify().unwrap_err().ends_with("was removed"));
-        fs::rename(&aside, lock.locked.path()).unwrap();
+        fs::rename(&aside, &lock.master_lock).unwrap();
         assert!(lock.renew(1).unwrap_err().ends_with("was removed"));
     }
 }

@@ -8,6 +8,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use replicamq_log::Anchor;
 use replicamq_transport::clock;
 use rustix::fs::{FlockOperation, flock};
 
@@ -22,6 +23,8 @@ const FILE_BYTES_MAX: u64 = 64 << 10;
 #[derive(Debug)]
 pub struct Registry {
     directory: PathBuf,
+    /// Keeps `directory` valid.
+    _anchor: Option<Anchor>,
     process: String,
     /// The broker's file, and its content.
     own: Option<(LockedFile, String)>,
@@ -34,6 +37,7 @@ impl Registry {
     pub fn new(directory: &Path, process: &str, lease: Duration) -> Self {
         Self {
             directory: directory.join(GROUP),
+            _anchor: Anchor::of(directory),
             process: process.to_owned(),
             own: None,
             lease_ms: crate::milliseconds(lease),
@@ -112,7 +116,8 @@ mod tests {
     #[test]
     fn the_roster_has_the_running_brokers_and_the_holder() {
         let directory = tempfile::tempdir().unwrap();
-        let _lock = MasterLock::try_take(directory.path(), "b").unwrap();
+        let anchor = Anchor::open(directory.path()).unwrap();
+        let _lock = MasterLock::try_take(&anchor, "b").unwrap();
         let [mut a, mut b] =
             ["a", "b"].map(|name| Registry::new(directory.path(), name, Duration::MAX));
         b.announce("a long text").unwrap();

@@ -20,17 +20,21 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
 use std::thread;
 use std::time::Duration;
 
+use replicamq_log::pace::Pace;
 use replicamq_log::sealed::{self, Fields, Loaded};
-use replicamq_log::{Fill, Floor, Index, Log, LogError, LogOptions, Notes, RealDisk, Retention};
+use replicamq_log::{
+    Anchor, Fill, Floor, Index, LockWatch, Log, LogError, LogOptions, Notes, RealDisk, Retention,
+    shown,
+};
 use replicamq_quorum::{Entry, Epoch, Event as LogEvent, Position, Sequence};
 use tokio::sync::{mpsc, oneshot};
 
 use super::QUEUE_MAX;
 use super::error::{ErrorKind, SqlError};
 use crate::fault::Defect;
+use crate::mount::{JOURNAL_FILE, JOURNAL_KIND as KIND};
 use crate::{Event, Fault, is_volume_full};
 
-const KIND: &str = "journal";
 const SEGMENT_BYTES: u64 = 16 << 20;
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -46,6 +50,7 @@ type Failure = Box<dyn Error + Send + Sync>;
 #[derive(Debug)]
 pub(super) struct JournalDirectory {
     path: PathBuf,
+    _watch: Option<LockWatch>,
     _lock: File,
     pub(super) id: String,
     /// A database has recorded the id, so the journal may hold entries.
@@ -74,6 +79,7 @@ pub(super) struct Checkpoints {
 /// The thread that owns the log.
 struct Writer {
     log: Log,
+    anchor: Option<Anchor>,
     /// The number of the entry before the node's first.
     base: u64,
     written: Arc<AtomicU64>,
@@ -84,7 +90,7 @@ impl JournalDirectory {
     /// Locks the journal in a data directory. A new one gets its id.
     pub(super) fn lock(directory: &Path) -> Result<Self, SqlError> {
         let path = directory.join("journal");
-        let shown = path.display().to_string();
+        let shown = shown(path.display());
         Self::lock_at(path).map_err(|error| unusable(&shown, &error))
     }
 
@@ -104,13 +110,15 @@ impl JournalDirectory {
                 TryLockError::Error(error) => error.into(),
             });
         }
+        let watch = Anchor::of(&path).map(|anchor| anchor.watch(&lock, &path.join("LOCK")));
         let mut directory = Self {
             path,
+            _watch: watch.transpose()?,
             _lock: lock,
             id: format!("{:032x}", rand::random::<u128>()),
             is_bound: false,
         };
-        match sealed::load(&RealDisk, &directory.path.join("JOURNAL"), KIND)? {
+        match sealed::load(&RealDisk, &directory.path.join(JOURNAL_FILE), KIND)? {
             Loaded::Missing => {
                 directory.store()?;
                 sync_ancestors(&directory.path)?;
@@ -126,14 +134,15 @@ impl JournalDirectory {
         Ok(directory)
     }
 
-    pub(super) fn path(&self) -> &Path {
-        &self.path
+    /// The journal's path, for operators.
+    pub(super) fn path(&self) -> PathBuf {
+        shown(self.path.display()).into()
     }
 
     fn store(&self) -> Result<(), Failure> {
         let fields = Fields::default().with("id", &self.id);
         let fields = fields.with("bound", &self.is_bound);
-        let path = self.path.join("JOURNAL");
+        let path = self.path.join(JOURNAL_FILE);
         Ok(sealed::store(&RealDisk, &path, KIND, &fields)?)
     }
 
@@ -144,7 +153,7 @@ impl JournalDirectory {
         interval: Duration,
         events: mpsc::Sender<Event>,
     ) -> Result<(JournalWriter, Checkpoints), SqlError> {
-        let shown = self.path.display().to_string();
+        let shown = shown(self.path.display());
         let log = self.open_log(last_entry).map_err(|error| {
             if is_volume_full(&*error) {
                 return unusable(&shown, &error);
@@ -164,6 +173,7 @@ impl JournalDirectory {
             ended,
         };
         let writer = Writer {
+            anchor: Anchor::of(&self.path),
             base: log.last().sequence.0,
             log,
             written: Arc::clone(&checkpoints.written),
@@ -229,6 +239,7 @@ fn unusable(journal: &str, error: &Failure) -> SqlError {
 /// Makes the entries of new directories durable.
 fn sync_ancestors(path: &Path) -> io::Result<()> {
     // A directory that this user cannot read is not one that it has just created.
+    let path = fs::canonicalize(path)?;
     let mut readable = path.ancestors().filter_map(|path| File::open(path).ok());
     readable
         .by_ref()
@@ -289,8 +300,18 @@ impl Writer {
         // On a full volume, the first append needs the space of these segments.
         let written = Sequence(self.written.load(Ordering::Acquire));
         while self.log.trim(written, None)?.is_some() {}
+        let mut pace = Pace::new(UPKEEP_INTERVAL);
         loop {
-            match requests.recv_timeout(UPKEEP_INTERVAL) {
+            let request = requests.recv_timeout(UPKEEP_INTERVAL);
+            if let Some(anchor) = &self.anchor {
+                // An open segment stays writable after the directory is lost.
+                if pace.due() || request.is_err() {
+                    anchor.verify()?;
+                } else {
+                    anchor.check()?;
+                }
+            }
+            match request {
                 Ok(entries) => self.append(entries, requests)?,
                 Err(RecvTimeoutError::Timeout) => self.log.sync_mark()?,
                 Err(RecvTimeoutError::Disconnected) => return Ok(self.log.sync_mark()?),

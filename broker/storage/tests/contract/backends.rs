@@ -105,7 +105,8 @@ impl Site {
                 (Box::new(wrap(opened.store.into())), opened.recovered.last)
             }
             Backend::Shared => {
-                let lock = MasterLock::try_take(self.directory.path(), "process");
+                let anchor = replicamq_storage::Anchor::open(self.directory.path()).unwrap();
+                let lock = MasterLock::try_take(&anchor, "process");
                 let lock = Arc::new(lock.unwrap().unwrap());
                 let (notify, wrap) = Shared::prepare(&lock, LEASE);
                 let opened = Store::open(options, notify).unwrap();

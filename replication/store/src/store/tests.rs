@@ -15,6 +15,7 @@ use crate::SyncMode;
 use replicamq_log::LogError;
 
 mod damage;
+mod fence;
 mod install;
 mod log_only;
 mod look;

@@ -167,8 +167,12 @@ impl Transfer {
 
     /// Deletes the file afterwards, because it may be the last link to a table that was compacted meanwhile.
     async fn send_file(&self, path: &Path, mut left: u64) -> Result<(), AdminError> {
-        let failed =
-            |error| AdminError::Unavailable(format!("cannot read {}: {error}", path.display()));
+        let failed = |error| {
+            AdminError::Unavailable(format!(
+                "cannot read {}: {error}",
+                replicamq_storage::shown(path.display())
+            ))
+        };
         let mut file = File::open(path).await.map_err(failed)?;
         while left > 0 {
             let length = usize::try_from(left).map_or(CHUNK_BYTES, |left| left.min(CHUNK_BYTES));

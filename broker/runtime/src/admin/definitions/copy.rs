@@ -10,6 +10,7 @@ use std::sync::Arc;
 use anyhow::Context;
 use replicamq_config::{Config, DEFINITIONS_BYTES_MAX, comments, read_text};
 use replicamq_core::admin::StoredDefinitions;
+use replicamq_storage::Mount;
 
 use super::basis::Document;
 use crate::base::private_file;
@@ -54,11 +55,12 @@ pub(super) fn write(config: &Config, stored: &StoredDefinitions) -> anyhow::Resu
     let Some(path) = path(config) else {
         return Ok(());
     };
-    replace(&path, stored).with_context(|| {
-        // An empty copy closes the admin port at the next start. An outdated one would admit removed users.
-        drop(File::create(&path));
-        format!("cannot write {}", path.display())
-    })
+    let context = || format!("cannot write {}", path.display());
+    let anchor = Mount::anchor(config).with_context(context)?;
+    let anchored = anchor.path().join(path.file_name().unwrap_or_default());
+    // An empty copy closes the admin port at the next start. An outdated one would admit removed users.
+    let replaced = replace(&anchored, stored).inspect_err(|_| drop(File::create(&anchored)));
+    replaced.with_context(context)
 }
 
 fn replace(path: &Path, stored: &StoredDefinitions) -> std::io::Result<()> {

@@ -9,7 +9,7 @@ use replicamq_transport::clock;
 
 use super::conditions::Condition;
 use super::site_problems::site_problems;
-use crate::admin::{AdminHandle, VOLUME_FULL};
+use crate::admin::{AdminHandle, Closure};
 use crate::base::identity::broker_name;
 
 /// A replica that is behind for longer is reported as lagging.
@@ -84,7 +84,12 @@ impl AdminHandle {
         masters: Option<Vec<wire::Problem>>,
     ) {
         // Such a node has left its cluster, so it would wrongly report ZooKeeper and the master as missing.
-        if status.problems.iter().any(|one| one.code == VOLUME_FULL) {
+        let closed = Closure::ALL.map(Closure::code);
+        if status
+            .problems
+            .iter()
+            .any(|one| closed.contains(&&*one.code))
+        {
             return;
         }
         self.add_conditions(status);

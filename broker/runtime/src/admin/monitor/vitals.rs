@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use replicamq_proto::admin::v1 as wire;
 
+use crate::admin::Closure;
 use crate::admin::site::role_name;
 
 pub(super) const PULSE_INTERVAL: Duration = Duration::from_secs(1);
@@ -22,8 +23,8 @@ const DEFINITIONS_WAIT_MS: u64 = 10_000;
 pub(crate) enum Readiness {
     /// There is no node loop.
     Starting,
-    /// There is no node loop, because the store is closed for lack of space.
-    VolumeFull,
+    /// There is no node loop, because the store is closed.
+    Closed(Closure),
     Resynchronizing,
     NoMaster,
     /// Elected, and not yet accepting clients.
@@ -69,7 +70,7 @@ impl Vitals {
 
     /// Has no effect while a node loop runs, so that it cannot hide a loop that waits forever.
     pub(super) fn pulse(&mut self, now_ms: u64) {
-        if matches!(self.readiness, Readiness::Starting | Readiness::VolumeFull) {
+        if matches!(self.readiness, Readiness::Starting | Readiness::Closed(_)) {
             self.reported_ms = now_ms;
         }
     }
@@ -85,7 +86,10 @@ impl Vitals {
             Readiness::Starting => {
                 "the node is opening its store or waiting for ZooKeeper or other members"
             }
-            Readiness::VolumeFull => "the volume is full, so the store is closed",
+            Readiness::Closed(Closure::VolumeFull) => "the volume is full, so the store is closed",
+            Readiness::Closed(Closure::StorageMissing) => {
+                "the storage is missing, so the store is closed"
+            }
             Readiness::Resynchronizing => "the node is resynchronizing",
             Readiness::NoMaster => "there is no master",
             Readiness::Recovering => "the node is loading the broker's state",

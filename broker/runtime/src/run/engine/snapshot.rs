@@ -65,7 +65,7 @@ impl Engine {
     }
 
     fn fetch_again(&mut self, error: &anyhow::Error) {
-        let reason = format!("{error:#}");
+        let reason = replicamq_storage::shown(format_args!("{error:#}"));
         let snapshot = error.downcast_ref::<SnapshotError>();
         self.attempts.lacks_room = snapshot.is_some_and(SnapshotError::is_lack_of_room);
         self.board.no_checkpoint(&reason);

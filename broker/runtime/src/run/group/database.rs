@@ -5,17 +5,18 @@ use std::time::Duration;
 use anyhow::anyhow;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use replicamq_config::Config;
 use replicamq_core::MESSAGE_BYTES_MAX;
 use replicamq_quorum::{Epoch, NodeId};
+use replicamq_storage::Mounted;
 use replicamq_storage::Roster;
 use replicamq_storage::sql::{self, Contender, ErrorKind, Opened, Settings};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::{Attempt, Lock, Parts, Registry};
-use crate::admin::Monitor;
+use crate::run::Process;
 use crate::run::start::Backend;
+use crate::run::supervise::observe;
 
 /// Bounds the entries that wait for the database, so that a stop or a takeover finds few.
 const IN_FLIGHT_BYTES_MAX: usize = 8 << 20;
@@ -31,20 +32,26 @@ const MISCONFIGURED_PAUSE: Duration = Duration::from_secs(1);
 
 struct DatabaseLock {
     contender: Contender,
+    /// The directory of the journal.
+    mounted: Option<Mounted>,
     node: NodeId,
     location: String,
     close_timeout: Duration,
 }
 
-pub(super) fn parts(config: &Config, process: &str, monitor: &Monitor) -> Parts {
+pub(super) fn parts(process: &Process) -> Parts {
+    let Process {
+        config, monitor, ..
+    } = process;
     let settings = Settings {
         sql: config.sql.clone().expect("the SQL store has settings"),
-        directory: config.directory.clone(),
+        directory: process.directory().to_owned(),
         node: config.node.clone(),
-        process: process.to_owned(),
+        process: process.incarnation.clone(),
         lease: config.intervals.lease,
     };
     let lock = DatabaseLock {
+        mounted: process.mounted.clone(),
         node: NodeId::new(&config.node),
         location: settings.sql.database.to_string(),
         close_timeout: match settings.sql.journal_interval {
@@ -86,8 +93,13 @@ impl DatabaseLock {
 impl Lock for DatabaseLock {
     fn attempt(&mut self) -> BoxFuture<'_, anyhow::Result<Attempt>> {
         async {
+            observe(self.mounted.as_ref()).await?;
             let error = match self.contender.attempt().await {
-                Ok(Some(opened)) => return Ok(Attempt::Acquired(Box::new(self.backend(opened)))),
+                Ok(Some(opened)) => {
+                    // The journal's thread reports a loss, and the store must be closed first.
+                    drop(observe(self.mounted.as_ref()).await);
+                    return Ok(Attempt::Acquired(Box::new(self.backend(opened))));
+                }
                 Ok(None) => return Ok(Attempt::Held),
                 Err(error) => error,
             };

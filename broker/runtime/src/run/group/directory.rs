@@ -9,12 +9,13 @@ use futures::future::BoxFuture;
 use replicamq_config::Config;
 use replicamq_quorum::NodeId;
 use replicamq_storage::shared::{self, MasterLock, Shared};
-use replicamq_storage::{Roster, is_volume_full};
-use replicamq_store::{OpenError, Options, Store};
+use replicamq_storage::{Mounted, Roster, is_volume_full};
+use replicamq_store::{DiskError, OpenError, Options, Store};
 use tokio::task::spawn_blocking;
 
 use super::{Attempt, Lock, Parts, Registry};
 use crate::admin::Monitor;
+use crate::run::Process;
 use crate::run::machine::disk_bytes;
 use crate::run::start::Backend;
 use crate::run::start::replicated::{ALONE, store_options};
@@ -32,24 +33,27 @@ struct DirectoryLock {
 /// Its methods block.
 struct Contender {
     config: Config,
+    mounted: Mounted,
     process: String,
     monitor: Arc<Monitor>,
 }
 
 struct DirectoryRegistry(Arc<Mutex<shared::Registry>>);
 
-pub(super) fn parts(config: &Config, process: &str, monitor: &Arc<Monitor>) -> Parts {
+pub(super) fn parts(process: &Process) -> Parts {
     let contender = Contender {
-        config: config.clone(),
-        process: process.to_owned(),
-        monitor: Arc::clone(monitor),
+        config: process.config.clone(),
+        mounted: process.mounted.clone().expect("the store has a directory"),
+        process: process.incarnation.clone(),
+        monitor: Arc::clone(&process.monitor),
     };
     let lock = DirectoryLock {
+        is_usable: contender.mounted.is_reopened,
         contender: Arc::new(contender),
         held: None,
-        is_usable: false,
     };
-    let registry = shared::Registry::new(&config.directory, process, config.intervals.lease);
+    let lease = process.config.intervals.lease;
+    let registry = shared::Registry::new(process.directory(), &process.incarnation, lease);
     let registry = DirectoryRegistry(Arc::new(Mutex::new(registry)));
     (Box::new(lock), Box::new(registry))
 }
@@ -58,13 +62,9 @@ impl Lock for DirectoryLock {
     fn attempt(&mut self) -> BoxFuture<'_, anyhow::Result<Attempt>> {
         async {
             let (contender, held) = (Arc::clone(&self.contender), self.held.take());
-            let take = move || match held.filter(|held| held.verify().is_ok()) {
-                Some(held) => Ok(Some(held)),
-                None => MasterLock::try_take(&contender.config.directory, &contender.process)
-                    .map(|lock| lock.map(Arc::new)),
-            };
+            let take = move || contender.take(held);
             let directory = self.contender.config.directory.display();
-            let lock = match spawn_blocking(take).await? {
+            let lock = match spawn_blocking(take).await?? {
                 Ok(lock) => lock,
                 Err(error) if is_volume_full(&error) => {
                     let text = format!("cannot lock {directory}: {error}");
@@ -96,13 +96,35 @@ impl Lock for DirectoryLock {
     }
 }
 
+/// `None` while another broker holds the lock.
+type Taken = std::io::Result<Option<Arc<MasterLock>>>;
+
 impl Contender {
+    /// The outer error says that the directory is lost.
+    fn take(&self, held: Option<Arc<MasterLock>>) -> Result<Taken, DiskError> {
+        let Self { mounted, .. } = self;
+        let held = held.filter(|held| held.verify().is_ok());
+        if mounted.is_remembered() {
+            mounted.anchor.verify()?;
+        } else {
+            mounted.observe()?;
+        }
+        Ok(match held {
+            Some(held) => Ok(Some(held)),
+            None => MasterLock::try_take(&mounted.anchor, &self.process).map(|it| it.map(Arc::new)),
+        })
+    }
+
     fn open(&self, lock: &Arc<MasterLock>) -> anyhow::Result<Attempt> {
-        let Self { config, .. } = self;
+        let Self {
+            config, mounted, ..
+        } = self;
+        mounted.observe()?;
         let directory = &config.directory;
         // Opening the store reports a directory that cannot be read.
-        let owner = replicamq_store::owner(directory).ok().flatten();
+        let owner = replicamq_store::owner(mounted.anchor.path()).ok().flatten();
         let options = Options {
+            directory: mounted.anchor.path().to_owned(),
             node: owner.unwrap_or_else(|| OWNER.to_owned()),
             // Network file systems do not all keep direct and buffered writes to one file coherent.
             direct_writes: false,
@@ -138,6 +160,7 @@ impl Contender {
             bail!("{cause}; {}", damaged(directory));
         }
         opened.store.set_cluster(ALONE)?;
+        mounted.observe()?;
         let storage = wrap(opened.store).context("watch the lock files")?;
         let mut backend = Backend::standalone(storage, &NodeId::new(&config.node));
         backend.recovered = opened.recovered;
@@ -151,6 +174,11 @@ impl Contender {
 fn holder(error: &OpenError) -> Option<String> {
     match error {
         OpenError::Locked { holder, .. } => Some(format!("process {}", holder.escape_debug())),
+        OpenError::StillWritten { .. } => Some("a former master".to_owned()),
+        // Its generation cannot be deleted while it creates files there.
+        OpenError::Disk(disk) if disk.error.kind() == std::io::ErrorKind::DirectoryNotEmpty => {
+            Some("a former master".to_owned())
+        }
         // RocksDB's own lock still holds if both of the broker's lock files were removed.
         OpenError::Store { reason, .. }
             if reason.contains("/LOCK: ") && reason.contains("lock") =>

@@ -33,6 +33,7 @@ use crate::run::board::Board;
 use crate::run::engine::Ended;
 use crate::run::machine::disk_bytes;
 use crate::run::rejoin::superseded;
+use crate::run::supervise::observe;
 
 /// From the end of one reading of the whole disk to the beginning of the next.
 const SCRUB_EVERY: Duration = Duration::from_hours(1);
@@ -94,7 +95,7 @@ impl Process {
                 info,
                 held,
             } => {
-                let (directory, info) = (self.config.directory.clone(), checkpoint_info(&info));
+                let (directory, info) = (self.directory().to_owned(), checkpoint_info(&info));
                 let applied = info.applied;
                 tokio::task::spawn_blocking(move || {
                     replicamq_store::install(&directory, &staging, &info, held)
@@ -109,7 +110,7 @@ impl Process {
     }
 
     async fn replace_store(&self, staging: PathBuf, info: &SnapshotManifest) -> anyhow::Result<()> {
-        let options = Options::new(&self.config.directory, &self.config.node);
+        let options = Options::new(self.directory(), &self.config.node);
         let (applied, info) = (info.applied, checkpoint_info(info));
         self.monitor.conditions().repairs.begin();
         let replace = move || replicamq_store::replace_store(&options, &staging, &info);
@@ -124,7 +125,7 @@ impl Process {
 
     /// Prepares the closed store to join a cluster again, or returns `refusal` if it has ever been used.
     async fn leave_cluster(&self, refusal: anyhow::Error) -> anyhow::Result<()> {
-        let options = Options::new(&self.config.directory, &self.config.node);
+        let options = Options::new(self.directory(), &self.config.node);
         if !tokio::task::spawn_blocking(move || leave_cluster_if_unused(&options)).await?? {
             return Err(refusal);
         }
@@ -191,11 +192,14 @@ impl Process {
     async fn open_store(&self, notify: Notify) -> anyhow::Result<Opened> {
         let config = &self.config;
         let options = Options {
+            directory: self.directory().to_owned(),
             expects_damage: self.damaged,
             ..store_options(config, &self.incarnation, &self.monitor)
         };
         tracing::info!(node = config.node, directory = %config.directory.display(), "opening the store");
+        observe(self.mounted.as_ref()).await?;
         let opened = tokio::task::spawn_blocking(move || Store::open(options, notify)).await??;
+        observe(self.mounted.as_ref()).await?;
         // A standalone broker reports its recovered messages instead, once it serves.
         if config.cluster.is_some() {
             tracing::info!(

@@ -20,6 +20,7 @@ use replicamq_cluster::{
 use replicamq_config::{self as config, Cluster, Secret};
 use replicamq_core::KEYSPACE_FORMAT;
 use replicamq_quorum::{Epoch, NodeId, Position, Recovered};
+use replicamq_storage::shown;
 use replicamq_store::{
     Aside, BATCH_BYTES_MAX, Store, outgoing_directory, staging_directory, verify,
 };
@@ -105,9 +106,9 @@ impl Process {
             message_bytes_max: MESSAGE_BYTES_MAX,
             snapshot_rate: NonZeroU64::new(self.config.limits.snapshot_rate),
         };
-        let outgoing = outgoing_directory(&self.config.directory);
+        let outgoing = outgoing_directory(self.directory());
         let checkpoints = checkpoints(Arc::clone(lent), outgoing.clone())
-            .with_context(|| format!("prepare {}", outgoing.display()))?;
+            .with_context(|| format!("prepare {}", shown(outgoing.display())))?;
         let (links, link_events) = Links::start(config, checkpoints, Routes::default())?;
         tracing::info!(cluster = id, address = %links.address(), "listening for replication");
         self.start_peering(&links);
@@ -121,7 +122,7 @@ impl Process {
                 membership_events,
                 connected: true,
                 session_timeout: Duration::ZERO,
-                staging: staging_directory(&self.config.directory),
+                staging: staging_directory(self.directory()),
                 verify: |staged, manifest| Ok(verify(staged, &checkpoint_info(manifest))?),
                 next: None,
             },
@@ -355,7 +356,7 @@ impl Drop for Outgoing {
                 io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
             )
         {
-            tracing::warn!(directory = %self.0.display(), "cannot remove a snapshot: {error}");
+            tracing::warn!(directory = %shown(self.0.display()), "cannot remove a snapshot: {error}");
         }
     }
 }

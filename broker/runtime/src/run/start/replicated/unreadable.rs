@@ -59,7 +59,7 @@ impl Process {
                 )));
             }
         }
-        let directory = self.config.directory.clone();
+        let directory = self.directory().to_owned();
         let give_up = if spares_log { give_up_tables } else { give_up };
         tokio::task::spawn_blocking(move || give_up(&directory))
             .await?

@@ -57,7 +57,7 @@ impl Newcomer {
         };
         anyhow!(
             "{when}{refused}. This node stays out of the cluster at {path}, even after that process stops. If it belongs to a second cluster, give that cluster its own zk_path. If it is meant to replace that process, stop that process, delete the file {}, and start this node again",
-            file.display()
+            replicamq_storage::shown(file.display())
         )
     }
 }
