@@ -4,8 +4,10 @@ import json
 import re
 import shutil
 import signal
+import socket
 import subprocess
 from contextlib import ExitStack
+from datetime import datetime
 
 import pytest
 
@@ -24,6 +26,7 @@ def documented(marker):
 
 
 def drill_command(rounds=1, options=""):
+    options += " --login drill --passcode-file drill-password"
     return documented("BatchMode").replace("--rounds 3", f"--rounds {rounds} --load 300ms {options}")
 
 
@@ -59,8 +62,9 @@ def cluster(tmp_path_factory):
         hosts.start_brokers()
         await_ready(hosts)
         hosts.run(documented("user add drill"))
-        definitions = hosts.run(f"replicamq definitions export {NODE}")
-        (folder / "definitions.toml").write_text(definitions + "\n" + example("drills.md", "toml", "permission"))
+        history = '[[policy]]\nqueue = ">"\nhistory = "24h"\n'
+        apps = '[[permission]]\nqueue = ">"\nread = ["apps"]\nwrite = ["apps"]\nadmin = ["apps"]\n'
+        (folder / "definitions.toml").write_text(history + apps + example("drills.md", "toml", "permission"))
         hosts.run(f"replicamq definitions apply definitions.toml {NODE}")
         yield hosts
 
@@ -73,6 +77,7 @@ def hosts(cluster):
         hook.unlink()
     await_ready(cluster)
     assert "drill-load" not in cluster.run(f"replicamq queue list {NODE}")
+    assert "drill-load" not in cluster.run(f"replicamq history list {NODE}")
 
 
 def test_the_recipe_passes_and_files_a_report(hosts):
@@ -83,6 +88,59 @@ def test_the_recipe_passes_and_files_a_report(hosts):
     assert (filed["verdict"], filed["lost"], filed["cluster"]["sync"]) == ("passed", 0, "quorum_disk")
     assert filed["drill"]["client_tls"] and filed["acknowledged"] > 0
     assert kills(hosts) == [f"kill -s KILL replicamq@{row['old_master']}" for row in filed["round_results"]]
+    facts = filed["drill"]
+    times = [facts["started"], *(row["signalled"] for row in filed["round_results"]), facts["ended"]]
+    assert times == sorted(times) and times[0] < times[-1]
+    seconds = (datetime.fromisoformat(times[-1]) - datetime.fromisoformat(times[0])).total_seconds()
+    assert filed["sent"] <= 200 * (seconds + 1)
+    assert facts["admin_user"] == "admin" and facts["run_by"].endswith(f"@{socket.gethostname()}")
+    assert "backlog: stored 200 before the first signal, received 200 after the last round; lost 0" in text
+    assert "p99" not in text and "p99" in filed["acknowledged_ms"]
+    assert [row["other_clients"] for row in filed["round_results"]] == [{"before": 0, "back": 0, "back_ms": None}] * 2
+
+
+def test_the_guides_command_reports_when_other_clients_were_back(hosts):
+    command = example("securing-a-cluster.md", "sh", "BatchMode").strip().replace("--rounds 3", "--rounds 1")
+    brokers = ",".join(f"ssl://{address}:61614" for address in hosts.addresses)
+    with ExitStack() as stack:
+        for options in ("", "?maxReconnectAttempts=0"):
+            receive = ["replicamq", "receive", "/queue/other", "--broker", f"failover:({brokers}){options}"]
+            receive += ["--context", "replicamq-cluster"]
+            stack.callback(stack.enter_context(subprocess.Popen(receive, env=hosts.environment)).kill)
+        until("both are connected", lambda: hosts.run(f"replicamq connection list {NODE}").count(GATEWAY) == 2)
+        hosts.run(f"{command} --timeout 10s --report drill.json")
+    filed = report(hosts)
+    others = filed["round_results"][0]["other_clients"]
+    assert (others["before"], others["back"], filed["other_clients_missing"]) == (2, 1, 1)
+    assert 0 < others["back_ms"] == filed["other_clients_ms"]["max"]
+    assert filed["drill"]["login"] == "app"
+
+
+def test_a_loss_in_the_backlog_fails_the_drill(hosts):
+    backlog = f"$(replicamq queue list {NODE} | grep -om1 'drill-load[^ ]*backlog[^ ]*')"
+    hosts.before("kill", f"replicamq queue purge {backlog} {NODE}")
+    done = hosts.shell(drill_command(options="--backlog 7 --timeout 5s"))
+    assert done.returncode == 1 and "failed: the backlog: delivery guarantees were violated: 7 lost" in done.stdout
+
+
+def test_a_node_that_is_down_is_named(hosts):
+    hosts.run("ssh 192.0.2.1 systemctl kill -s KILL replicamq@broker-1")
+    hosts.take_calls()
+    try:
+        done = hosts.shell(drill_command())
+        assert done.returncode == 1 and re.search("broker-1 .*start it before the drill", done.stderr), done.stderr
+        assert not hosts.take_calls()
+    finally:
+        hosts.start_brokers()
+
+
+def test_only_a_context_on_the_command_line_names_the_cluster(hosts):
+    hosts.run("replicamq context use replicamq-cluster; replicamq status")
+    unnamed = drill_command().replace("--context replicamq-cluster", "")
+    for command in (unnamed, f"REPLICAMQ_CONTEXT=replicamq-cluster {unnamed}"):
+        assert "needs --context or --node" in hosts.shell(command).stderr
+    assert "needs --target command" in hosts.shell("replicamq drill kill-master --context replicamq-cluster").stderr
+    assert not hosts.take_calls()
 
 
 @pytest.mark.long
@@ -121,7 +179,7 @@ def test_ctrl_c_restarts_the_killed_node(hosts):
     ("old", "new", "error"),
     [
         ("--passcode-file drill-password", "--passcode-file token", "--login and --passcode-file"),
-        ("--password-file admin-password", "--password-file token", "refused the login"),
+        ("--context replicamq-cluster", NODE.replace("admin-password", "token"), "refused the login"),
         ("systemctl start", "systemctl strat", "--start-command does not work"),
     ],
 )

@@ -30,7 +30,8 @@ def test_the_systemd_target_starts_only_the_nodes_of_the_installed_folder(tmp_pa
     calls, etc = recorder(tmp_path), tmp_path / "etc"
     etc.mkdir()
     init = [binary(), "cluster", "init", *["127.0.0.1"] * 3, "--zk-address=127.0.0.1:1"]
-    subprocess.run(init, cwd=tmp_path, env=clean_environment(), check=True, capture_output=True)
+    variables = clean_environment() | {"XDG_CONFIG_HOME": str(tmp_path)}
+    subprocess.run(init, cwd=tmp_path, env=variables, check=True, capture_output=True)
     admin_ports = iter(free_ports(4))
     for path in [*tmp_path.glob("replicamq-cluster/broker-*/*"), ROOT / "deploy/package/standalone.toml"]:
         text = path.read_text().replace("/etc/replicamq", str(etc))

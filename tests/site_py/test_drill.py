@@ -13,11 +13,12 @@ DRILL = ("drill", "switchover", "--load", "200ms")
 def test_two_rounds_restore_the_roles_and_lose_nothing(new_pair, nodes):
     pair = new_pair(nodes=nodes, round_trip=0.08).start()
     generation = pair.east.status()["generation"]
-    *rows, summary = map(json.loads, pair.west.run(*DRILL, "--json").splitlines())
+    *rows, summary = map(json.loads, pair.east.run(*DRILL, "--json").splitlines())
     assert [(row["old_primary"], row["new_primary"]) for row in rows] == [("east", "west"), ("west", "east")]
     assert summary["sent"] == summary["acknowledged"] == summary["received"] > 0
     assert [summary[name] for name in ("lost", "duplicated", "reordered", "unknown", "redelivered")] == [0] * 5
     pair.east.wait(role="primary", generation=generation + 2)
+    assert "drill-load" not in pair.east.run("queue", "list")
 
 
 @pytest.mark.long
@@ -31,7 +32,8 @@ def test_the_load_logs_in_over_tls_before_the_first_switchover(new_pair, tmp_pat
     assert pair.east.command(*drill).returncode == 1
     assert pair.east.status()["role"] == "primary"
     (tmp_path / "password").write_text("secret\n")
-    assert "east > west" in pair.east.run(*drill, "--login", "drill", "--passcode-file", tmp_path / "password")
+    assert "east > west" in pair.west.run(*drill, "--login", "drill", "--passcode-file", tmp_path / "password")
+    assert "drill-load" not in pair.west.run("queue", "list")
 
 
 @pytest.mark.long

@@ -1,11 +1,15 @@
 //! `replicamq drill`: faults on purpose, under load, with every message counted.
 
 mod access;
+mod backlog;
+mod cleanup;
 mod cluster;
 mod interruption;
 mod ledger;
 mod load;
 mod mode;
+mod others;
+mod pace;
 mod report;
 mod rounds;
 mod summary;
@@ -49,7 +53,8 @@ enum Drill {
 /// acknowledged message arrived once and in order. The round ends when every node has caught up and the
 /// queues are empty. With a shared directory or a database, the old master returns as a standby instead of catching up.
 ///
-/// The failovers are real, so all other clients see them too. The drill uses queues of its own, named drill-load.RUN.N, and deletes them.
+/// The failovers are real, so all other clients see them too. The drill uses queues of its own, whose names begin with drill-load,
+/// and deletes them and their history. One holds a backlog, which must be complete after the last round.
 /// It signals a master only if `replicamq check can-stop` passes, ends at the first failure, and always restarts the node that
 /// it has stopped, also after Ctrl-C.
 ///
@@ -64,7 +69,7 @@ Examples:
   replicamq drill kill-master --rounds 10 --signal terminate --local-dir .demo
   replicamq drill kill-master --rounds 10 --target compose --compose-file deploy/docker/docker-compose.yml
   sudo replicamq drill kill-master --rounds 10 --target systemd
-  replicamq drill kill-master --target command --node mq1:8161 --security-token-file token \\
+  replicamq drill kill-master --target command --context production \\
       --signal-command 'ssh {host} sudo systemctl kill -s {signal} replicamq@{node}' \\
       --start-command 'ssh {host} sudo systemctl start replicamq@{node}'
 
@@ -161,6 +166,14 @@ struct KillMasterArgs {
     #[arg(long, default_value = "2", value_name = "N", help_heading = "Load")]
     pairs: NonZeroU32,
 
+    /// Messages per second, over all producers; 0 means no limit
+    #[arg(long, default_value_t = 200, value_name = "N", help_heading = "Load")]
+    rate: u32,
+
+    /// Number of messages that wait in a further queue through all rounds
+    #[arg(long, default_value = "200", value_name = "N", help_heading = "Load")]
+    backlog: NonZeroU32,
+
     /// Maximum number of messages awaiting a receipt, per producer
     #[arg(long, default_value = "8", value_name = "N", help_heading = "Load")]
     in_flight: NonZeroUsize,
@@ -187,7 +200,7 @@ struct KillMasterArgs {
     )]
     heart_beat: Interval,
 
-    /// Fail if there is no new master, or messages are still missing, after this long
+    /// Fail if there is no new master, or messages are still missing, after this long. The drill waits as long for other clients to reconnect
     #[arg(long, default_value = "30s", value_name = "TIME")]
     timeout: Interval,
 

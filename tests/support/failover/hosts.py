@@ -46,8 +46,8 @@ class Hosts:
 
     @property
     def environment(self) -> dict[str, str]:
-        """Has the binary, and an ssh that knows the hosts."""
-        environment = dict(clean_environment())
+        """Has the binary, and an ssh that knows the hosts, and saved contexts of its own."""
+        environment = clean_environment() | {"XDG_CONFIG_HOME": str(self.folder / "config")}
         return environment | {"PATH": f"{self.folder}/bin:{binary().parent}:{environment['PATH']}"}
 
     def shell(self, text: str) -> subprocess.CompletedProcess[str]:

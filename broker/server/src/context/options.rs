@@ -247,6 +247,26 @@ fn saved_name(argument: &Arg) -> Option<&str> {
     }
 }
 
+/// The options of `context save` that would give an address to a command with these flags.
+fn needed_addresses(flags: &BTreeMap<String, Option<ValueSource>>) -> &'static str {
+    if flags.contains_key("zk-address") {
+        "--zk-address, or with --config"
+    } else if flags.contains_key("start-command") {
+        "--node"
+    } else {
+        "both --node and --broker, or with --config"
+    }
+}
+
+/// The command's flags, each with the source of its value.
+fn sources(command: &Command, matches: &ArgMatches) -> BTreeMap<String, Option<ValueSource>> {
+    let source = |one: &Arg| {
+        let source = matches.value_source(one.get_id().as_str());
+        Some((saved_name(one)?.to_owned(), source))
+    };
+    command.get_arguments().filter_map(source).collect()
+}
+
 /// Gives the subcommand that `matches` selects the options of its context as defaults.
 pub(crate) fn with_context(mut command: Command, matches: &ArgMatches) -> anyhow::Result<Command> {
     // A command such as `user` declares the options for all its subcommands.
@@ -258,21 +278,17 @@ pub(crate) fn with_context(mut command: Command, matches: &ArgMatches) -> anyhow
         *subcommand = with_context(std::mem::take(subcommand), inner)?;
         return Ok(command);
     }
-    // The command's flags, each with the source of its value.
-    let sources: BTreeMap<String, Option<ValueSource>> = command
-        .get_arguments()
-        .filter_map(|one| {
-            Some((
-                saved_name(one)?.to_owned(),
-                matches.value_source(one.get_id().as_str()),
-            ))
-        })
-        .collect();
+    let sources = sources(&command, matches);
     let Some(source) = sources.get("context") else {
         return Ok(command);
     };
     // `--context prod` must not reach another broker because of a forgotten variable.
     let is_explicit = *source == Some(ValueSource::CommandLine);
+    // A command that ignores REPLICAMQ_CONTEXT ignores the default context too.
+    let must_be_named = |one: &Arg| one.get_id() == "context" && one.get_env().is_none();
+    if !is_explicit && command.get_arguments().any(must_be_named) {
+        return Ok(command);
+    }
     let ignores_variable = |flag: &str| is_explicit && ADDRESSES.contains(&flag);
     let is_given = |flag: &&str| match sources.get(*flag) {
         Some(Some(ValueSource::CommandLine)) => true,
@@ -306,14 +322,10 @@ pub(crate) fn with_context(mut command: Command, matches: &ArgMatches) -> anyhow
     };
     options.retain(|flag, _| sources.contains_key(flag));
     if !has_address && !ADDRESSES.iter().any(|flag| options.contains_key(*flag)) {
-        let needed = if uses_zookeeper {
-            "--zk-address"
-        } else {
-            "both --node and --broker"
-        };
+        let needed = needed_addresses(&sources);
         ensure!(
             uses_zookeeper && !is_explicit,
-            "the context {name} has no address for this command: save it with {needed}, or with --config"
+            "the context {name} has no address for this command: save it with {needed}"
         );
         return Ok(command);
     }

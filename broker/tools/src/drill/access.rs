@@ -8,19 +8,18 @@ use replicamq_config::{self as config, AdminUrl};
 use replicamq_transport::tls::Trust;
 
 use crate::client::{BrokerUri, Opening};
-use crate::status::{Access, LoginArgs, TokenArgs};
+use crate::status::{Access, LoginArgs, NodeList, TokenArgs};
 
-// There is no --context and no default address: a command that kills brokers must name its cluster.
+// There is no default address or context, and no variable for them: a command that kills brokers must name its cluster.
 #[derive(Debug, Args)]
 pub(super) struct AdminArgs {
-    /// For --target command: the admin address of any node, with https:// in front if it uses TLS
-    #[arg(
-        long,
-        value_name = "HOST:PORT",
-        required_if_eq("target", "command"),
-        help_heading = "Target"
-    )]
-    node: Option<AdminUrl>,
+    /// For --target command: take the nodes, the CA and both logins from this saved context. The default context is never used
+    #[arg(long, value_name = "NAME", help_heading = "Target")]
+    pub(super) context: Option<String>,
+
+    /// For --target command: the admin address of any node, or of several, with https:// in front if it uses TLS
+    #[arg(long, value_name = "HOST:PORT,…", help_heading = "Target")]
+    node: Option<NodeList>,
 
     /// PEM file with the CA certificates used to verify https:// nodes [default: the node's setting, or the system trust store]
     #[arg(long, value_name = "FILE")]
@@ -34,13 +33,21 @@ pub(super) struct AdminArgs {
 }
 
 impl AdminArgs {
-    /// The access to --node.
-    pub(super) fn entry(&self) -> anyhow::Result<Access> {
-        self.access(
-            self.node
-                .as_ref()
-                .context("--target command needs --node")?,
-        )
+    /// The access to one of the nodes in --node, which answers if any does.
+    pub(super) async fn entry(&self) -> anyhow::Result<Access> {
+        let nodes = self.node.as_ref().context(
+            "--target command needs --context or --node: a drill never uses the default context",
+        )?;
+        let mut access = nodes.first();
+        self.apply(&mut access)?;
+        if nodes.has_several() {
+            nodes.choose(&mut access).await;
+        }
+        Ok(access)
+    }
+
+    pub(super) fn user(&self) -> Option<&str> {
+        self.login.user()
     }
 
     pub(super) fn access(&self, url: &AdminUrl) -> anyhow::Result<Access> {

@@ -7,14 +7,12 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
 use replicamq_config::{Endpoint, MemberRole};
-use replicamq_proto::admin::v1::{
-    DestinationRequest, HealthRequest, MemberStatus, StatusRequest, StatusResponse,
-};
+use replicamq_proto::admin::v1::{HealthRequest, MemberStatus, StatusRequest, StatusResponse};
 
 use super::DrillNode;
 use super::mode::{Mode, are_standbys_ready, has_role};
 use crate::status::{
-    AskError, Client, QUERY_TIMEOUT, Report, call, call_within, membership, poll, query_status,
+    Access, AskError, Client, QUERY_TIMEOUT, Report, call_within, membership, poll, query_status,
 };
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -226,21 +224,8 @@ impl Cluster {
         .await
     }
 
-    /// Waits until there is a master that deletes the queue. It refuses while it still sees the drill's consumer.
-    pub(super) async fn delete_queue(&self, name: &str, limit: Duration) -> anyhow::Result<()> {
-        poll(limit, 4 * POLL_INTERVAL, async || {
-            let Some(master) = self.master(None).await? else {
-                return Ok(Continue(anyhow!("there is no master")));
-            };
-            let request = DestinationRequest {
-                kind: "queue".to_owned(),
-                name: name.to_owned(),
-            };
-            let access = &self.access(&master.node)?.admin;
-            let deleted = call(access, request, Client::delete_destination).await;
-            Ok(deleted.map_or_else(|error| Continue(error.into()), |_| Break(())))
-        })
-        .await
+    pub(super) fn admin(&self, node: &str) -> anyhow::Result<Access> {
+        Ok(self.access(node)?.admin.clone())
     }
 }
 

@@ -91,6 +91,10 @@ impl Ledger {
         lane.is_some_and(|lane| sequence < lane.fates.len() as u64)
     }
 
+    pub(super) fn has_arrived(&mut self, lane: usize, sequence: u64) -> bool {
+        self.fate(lane, sequence).arrival != Arrival::None
+    }
+
     /// One that nobody has sent has arrived.
     pub(super) fn deliver_unknown(&mut self) {
         self.unknown += 1;

@@ -8,8 +8,10 @@ use anyhow::{Context, bail};
 use replicamq_protocols::stomp::{Frame, Verb};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tokio::time::sleep;
 
 use super::ledger::{Counts, Ledger};
+use super::pace::Pace;
 use crate::client::{BrokerUri, Event, Opening, Session, Subscription};
 use replicamq_transport::clock;
 
@@ -31,6 +33,8 @@ pub(super) struct LoadPlan {
     pub(super) broker: BrokerUri,
     pub(super) opening: Opening,
     pub(super) pairs: usize,
+    /// Messages per second over all producers; 0 means no limit.
+    pub(super) rate: u32,
     pub(super) in_flight: usize,
     pub(super) size: usize,
     /// Whether each consumer keeps its latest message unacknowledged. In a planned handover,
@@ -46,11 +50,25 @@ impl LoadPlan {
     }
 
     /// As the nodes call it. One permission rule, for `drill-load.>`, covers the queues of every run.
-    fn queue_name(&self, lane: usize) -> String {
+    pub(super) fn queue_name(&self, lane: usize) -> String {
         format!("drill-load.{}.{}", self.run, lane + 1)
     }
 
-    fn message(&self, lane: usize, sequence: u64) -> Frame {
+    pub(super) fn subscription(&self, lane: usize) -> Subscription {
+        Subscription {
+            id: "1".to_owned(),
+            destination: self.queue(lane),
+            ack: "client-individual",
+            prefetch: PREFETCH,
+            browse: false,
+            must_exist: false,
+            durable: None,
+            describe: false,
+            selector: None,
+        }
+    }
+
+    pub(super) fn message(&self, lane: usize, sequence: u64) -> Frame {
         let mut body = format!("{} {lane} {sequence} ", self.run).into_bytes();
         body.resize(body.len().max(self.size), b'.');
         let id = format!("ID:drill-{}-{lane}-{sequence}", self.run);
@@ -63,7 +81,7 @@ impl LoadPlan {
     }
 
     /// The lane and the sequence number of a message of this drill.
-    fn identify(&self, body: &[u8]) -> Option<(usize, u64)> {
+    pub(super) fn identify(&self, body: &[u8]) -> Option<(usize, u64)> {
         let text = std::str::from_utf8(body).ok()?;
         let mut words = text.split(' ');
         let ours = words.next()? == self.run;
@@ -122,17 +140,7 @@ impl Load {
         for lane in 0..plan.pairs {
             let open = || Session::open(plan.broker.clone(), plan.opening.clone());
             let mut session = open().await?;
-            session.subscribe(Subscription {
-                id: "1".to_owned(),
-                destination: plan.queue(lane),
-                ack: "client-individual",
-                prefetch: PREFETCH,
-                browse: false,
-                must_exist: false,
-                durable: None,
-                describe: false,
-                selector: None,
-            });
+            session.subscribe(plan.subscription(lane));
             session.flush().await?;
             let consumer = Consumer {
                 lane,
@@ -149,6 +157,7 @@ impl Load {
                 plan: Rc::clone(&plan),
                 board: Rc::clone(&board),
                 session: open().await?,
+                pace: Pace::new(plan.rate, plan.pairs),
                 sending: BTreeMap::new(),
                 moved: false,
             };
@@ -227,6 +236,7 @@ struct Producer {
     plan: Rc<LoadPlan>,
     board: Board,
     session: Session,
+    pace: Pace,
     /// Sequence numbers by the numbers of their receipts.
     sending: BTreeMap<u64, u64>,
     /// On a new connection, without an acknowledged send yet.
@@ -242,11 +252,14 @@ impl Producer {
                 Gate::Pause => {}
                 Gate::End => break,
             }
+            // The timer would restart a reconnection again and again, so it is off while a receipt is due.
+            let is_idle = now == Gate::Send && self.session.unsafe_len() == 0;
             tokio::select! {
                 event = self.session.next() => {
                     let event = event.context("a producer gave up")?;
                     self.note(&event)?;
                 }
+                () = sleep(self.pace.delay(clock::monotonic_ns())), if is_idle => {}
                 // Dropped, the session goes on where it was when it is asked again.
                 _ = gate.changed() => {}
             }
@@ -258,7 +271,9 @@ impl Producer {
     }
 
     fn fill(&mut self) {
-        while self.session.unsafe_len() < self.plan.in_flight {
+        while self.session.unsafe_len() < self.plan.in_flight
+            && self.pace.admit(clock::monotonic_ns())
+        {
             let sequence = self.board.borrow_mut().ledger.send(self.lane);
             let number = self
                 .session
@@ -392,6 +407,7 @@ mod tests {
             broker: "tcp://127.0.0.1:61613".parse().unwrap(),
             opening: Opening::default(),
             pairs: 2,
+            rate: 0,
             in_flight: 1,
             size: 100,
             holds_latest: true,

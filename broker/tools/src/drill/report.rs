@@ -10,6 +10,7 @@ use replicamq_transport::clock;
 use serde::Serialize;
 
 use super::KillMasterArgs;
+use super::backlog::BacklogFacts;
 use super::cluster::Cluster;
 use super::load::LoadPlan;
 use super::summary::{Row, Summary};
@@ -20,6 +21,7 @@ use crate::terminal;
 pub(super) struct Report {
     #[serde(flatten)]
     pub(super) summary: Summary,
+    pub(super) backlog: BacklogFacts,
     pub(super) cluster: ClusterFacts,
     pub(super) drill: DrillFacts,
     /// `passed` or `failed`.
@@ -27,7 +29,7 @@ pub(super) struct Report {
     pub(super) failure: Option<String>,
     /// A node that the drill has stopped and could not restart.
     pub(super) left_down: Option<String>,
-    /// The drill's queues that it could not delete.
+    /// The drill's queues that it could not delete, or whose history it could not erase.
     pub(super) left_queues: Vec<String>,
 }
 
@@ -54,6 +56,12 @@ struct NodeFacts {
 pub(super) struct DrillFacts {
     version: &'static str,
     started: String,
+    ended: String,
+    /// The account and the machine, as USER@HOST.
+    run_by: String,
+    /// `None` with a token, or without a login.
+    admin_user: Option<String>,
+    rate: u32,
     target: String,
     signal: String,
     pairs: usize,
@@ -125,10 +133,11 @@ impl DrillFacts {
         }
         Self {
             version: env!("CARGO_PKG_VERSION"),
-            started: humantime::format_rfc3339_seconds(
-                UNIX_EPOCH + Duration::from_millis(clock::unix_ms()),
-            )
-            .to_string(),
+            started: timestamp(),
+            ended: String::new(),
+            run_by: account(),
+            admin_user: args.admin.user().map(str::to_owned),
+            rate: plan.rate,
             target: name(&args.target),
             signal: name(&args.signal),
             pairs: plan.pairs,
@@ -140,15 +149,32 @@ impl DrillFacts {
         }
     }
 
+    pub(super) fn ending_now(self) -> Self {
+        Self {
+            ended: timestamp(),
+            ..self
+        }
+    }
+
     fn lines(&self) -> [String; 2] {
         let drill = [
             ("version", self.version.to_owned()),
             ("started", self.started.clone()),
+            ("ended", self.ended.clone()),
+            ("run by", self.run_by.clone()),
+            ("admin user", self.admin_user.clone().unwrap_or_default()),
             ("target", self.target.clone()),
             ("signal", self.signal.clone()),
         ];
         let load = [
             ("queues", self.pairs.to_string()),
+            (
+                "rate",
+                match self.rate {
+                    0 => "unlimited".to_owned(),
+                    rate => format!("{rate}/s"),
+                },
+            ),
             ("in flight", self.in_flight.to_string()),
             ("size", format!("{} bytes", self.size)),
             ("heartbeat", format!("{} ms", self.heart_beat_ms)),
@@ -156,6 +182,22 @@ impl DrillFacts {
             ("login", self.login.clone().unwrap_or_default()),
         ];
         [labelled("drill", &drill), labelled("load", &load)]
+    }
+}
+
+/// The current time in UTC.
+pub(super) fn timestamp() -> String {
+    let now = UNIX_EPOCH + Duration::from_millis(clock::unix_ms());
+    humantime::format_rfc3339_seconds(now).to_string()
+}
+
+fn account() -> String {
+    let named = |variable| std::env::var(variable).ok().filter(|it| !it.is_empty());
+    let user = ["SUDO_USER", "USER", "LOGNAME"].into_iter().find_map(named);
+    let user = user.unwrap_or_else(|| rustix::process::getuid().as_raw().to_string());
+    match std::fs::read_to_string("/proc/sys/kernel/hostname") {
+        Ok(host) => format!("{user}@{}", host.trim()),
+        Err(_) => user,
     }
 }
 
@@ -178,6 +220,7 @@ impl Report {
         lines.extend(self.drill.lines());
         lines.push(String::new());
         lines.extend(self.summary.lines(cluster.mode));
+        lines.push(self.backlog.line());
         let failure = self.failure.as_deref().and_then(|it| it.lines().next());
         let failure = failure.map(|it| format!(": {}", terminal::escape(it)));
         lines.push(format!(

@@ -6,11 +6,15 @@ use std::time::Duration;
 use anyhow::{Context, bail, ensure};
 use replicamq_proto::admin::v1::StatusResponse;
 use replicamq_transport::clock;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::backlog::Backlog;
+use super::cleanup::{CLEANUP_TIMEOUT, remove_queues};
 use super::cluster::{Cluster, POLL_INTERVAL};
 use super::interruption::Interruption;
 use super::load::{Gate, Load, LoadPlan};
+use super::others::{Census, OtherClients};
 use super::report::{self, ClusterFacts, DrillFacts};
 use super::summary::{Row, Summary, heading};
 use super::target::Target;
@@ -23,14 +27,15 @@ use crate::terminal;
 const POLL: Duration = Duration::from_millis(10);
 /// A broker that hangs is not waited for longer.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// The time for the clients to disconnect, and then for each queue to be deleted.
-const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 struct Rounds<'a> {
     args: &'a KillMasterArgs,
     target: Target,
     cluster: Cluster,
     load: Load,
+    backlog: Backlog,
+    /// Waits for the other clients while the round goes on.
+    observer: JoinSet<OtherClients>,
     interruption: Interruption,
     rows: Vec<Row>,
     /// The node that is down or hangs because of us.
@@ -68,6 +73,7 @@ pub(super) async fn run(args: KillMasterArgs) -> anyhow::Result<()> {
         plan.opening.passcode = Some(password.reveal().to_owned());
     }
     let facts = DrillFacts::of(&args, &plan);
+    let backlog = Backlog::new(&plan);
     let load = Load::start(plan).await.context(
         "cannot connect the drill's clients, whose options are --brokers, --brokers-tls-ca, --login and --passcode-file",
     )?;
@@ -76,6 +82,8 @@ pub(super) async fn run(args: KillMasterArgs) -> anyhow::Result<()> {
         target,
         cluster,
         load,
+        backlog,
+        observer: JoinSet::new(),
         interruption: Interruption::listen()?,
         rows: Vec::new(),
         victim: None,
@@ -106,6 +114,7 @@ fn load_plan(
         },
         broker,
         pairs: args.pairs.get() as usize,
+        rate: args.rate,
         in_flight: args.in_flight.get(),
         size: args.size as usize,
         holds_latest: args.signal != Fault::Terminate,
@@ -133,14 +142,22 @@ impl Rounds<'_> {
             self.rows.push(row);
             self.load.counts().require_clean()?;
         }
-        Ok(())
+        tokio::select! {
+            checked = self.backlog.check(self.args.timeout.0) => checked.context("the backlog"),
+            error = self.interruption.happens() => Err(error),
+        }
     }
 
     async fn round(&mut self, round: u32) -> anyhow::Result<Row> {
         let before = self.load.counts();
-        self.start_load(round).await?;
+        if round == 1 {
+            self.store_backlog().await?;
+        }
+        self.start_load(self.args.load.0).await?;
+        let census = self.census().await?;
         let old_master = self.stoppable_master().await?;
         self.load.arm();
+        let signalled = report::timestamp();
         let began_ns = clock::monotonic_ns();
         self.victim = Some(old_master.clone());
         let exact = self.target.fault(&old_master, self.args.signal).await?;
@@ -158,15 +175,13 @@ impl Rounds<'_> {
             .master(suspended)
             .await
             .context("find the new master")?;
-        self.work(self.args.load.0).await?;
-        if self.args.signal == Fault::Stop {
-            let hung = Duration::from_nanos(clock::monotonic_ns() - began_ns);
-            self.work(self.args.stop_for.0.saturating_sub(hung)).await?;
+        if let Some(census) = census {
+            let (access, limit) = (self.cluster.admin(&master.node)?, self.args.timeout.0);
+            let own = 2 * u64::from(self.args.pairs.get());
+            self.observer
+                .spawn_local(census.await_return(access, own, signal_ns, limit));
         }
-        self.target.heal(&old_master, self.args.signal).await?;
-        let healed_ns = clock::monotonic_ns();
-        self.victim = None;
-        self.work(self.args.load.0).await?;
+        let healed_ns = self.restart(&old_master, began_ns).await?;
         self.load.set(Gate::Pause);
         let drained = self
             .wait("all acknowledged messages to arrive", Load::is_drained)
@@ -198,21 +213,63 @@ impl Rounds<'_> {
             redelivered: counts.redelivered,
             reordered: counts.reordered,
             unknown: counts.unknown,
+            signalled,
+            other_clients: self.other_clients().await?,
         })
     }
 
-    async fn start_load(&mut self, round: u32) -> anyhow::Result<()> {
+    /// Restarts or resumes the old master under load, and returns the time of that.
+    async fn restart(&mut self, node: &str, signal_ns: u64) -> anyhow::Result<u64> {
+        self.work(self.args.load.0).await?;
+        if self.args.signal == Fault::Stop {
+            let hung = Duration::from_nanos(clock::monotonic_ns() - signal_ns);
+            self.work(self.args.stop_for.0.saturating_sub(hung)).await?;
+        }
+        self.target.heal(node, self.args.signal).await?;
+        let healed_ns = clock::monotonic_ns();
+        self.victim = None;
+        self.work(self.args.load.0).await?;
+        Ok(healed_ns)
+    }
+
+    async fn start_load(&mut self, time: Duration) -> anyhow::Result<()> {
         let before = self.load.counts();
         self.load.set(Gate::Send);
-        self.work(self.args.load.0).await?;
+        self.work(time).await?;
         self.wait("the first delivery", |load| {
             load.counts().delivered > before.delivered
         })
-        .await?;
-        if round == 1 {
-            self.check_clients_reach_cluster().await?;
+        .await
+    }
+
+    async fn store_backlog(&mut self) -> anyhow::Result<()> {
+        self.start_load(Duration::ZERO).await?;
+        self.load.set(Gate::Pause);
+        self.check_clients_reach_cluster().await?;
+        let stored = self
+            .backlog
+            .store(self.args.backlog.get(), self.args.timeout.0);
+        tokio::select! {
+            stored = stored => stored.context("store the backlog"),
+            error = self.interruption.happens() => Err(error),
         }
-        Ok(())
+    }
+
+    /// The master's connections, or `None` after a warning.
+    async fn census(&mut self) -> anyhow::Result<Option<Census>> {
+        let master = self.master(None).await?;
+        let census = Census::take(&self.cluster.admin(&master.node)?).await;
+        if let Err(error) = &census {
+            terminal::remark(&format!("warning: cannot list the other clients: {error}"));
+        }
+        Ok(census.ok())
+    }
+
+    async fn other_clients(&mut self) -> anyhow::Result<Option<OtherClients>> {
+        tokio::select! {
+            others = self.observer.join_next() => Ok(others.transpose()?),
+            error = self.interruption.happens() => Err(error),
+        }
     }
 
     /// With wrong `--brokers`, the drill would stop one cluster and count the messages of another.
@@ -328,22 +385,20 @@ impl Rounds<'_> {
             terminal::remark(&format!("{victim} may still be down: {error:#}"));
             left_down = Some(victim);
         }
-        let (counts, queues) = (self.load.counts(), self.load.queues().to_vec());
+        let (counts, mut queues) = (self.load.counts(), self.load.queues().to_vec());
+        queues.extend(self.backlog.queue());
         let ended = timeout(CLEANUP_TIMEOUT, self.load.end()).await;
         let done = done.and(ended.unwrap_or(Ok(())));
-        let mut left_queues = Vec::new();
-        for queue in queues {
-            if let Err(error) = self.cluster.delete_queue(&queue, CLEANUP_TIMEOUT).await {
-                terminal::remark(&format!(
-                    "warning: cannot delete the queue {queue}: {error:#}"
-                ));
-                left_queues.push(queue);
-            }
-        }
+        let master = async || {
+            let master = self.cluster.master(None).await?;
+            master.map(|it| self.cluster.admin(&it.node)).transpose()
+        };
+        let left_queues = remove_queues(queues, master).await;
         let report = report::Report {
             summary: Summary::of(&self.rows, counts),
             cluster: ClusterFacts::of(&self.cluster),
-            drill,
+            backlog: self.backlog.facts(),
+            drill: drill.ending_now(),
             verdict: if done.is_ok() { "passed" } else { "failed" },
             failure: done.as_ref().err().map(|error| format!("{error:#}")),
             left_down,

@@ -4,6 +4,7 @@ use serde::Serialize;
 
 use super::ledger::Counts;
 use super::mode::Mode;
+use super::others::OtherClients;
 
 /// One round. The names are part of the interface of `--json`.
 #[derive(Debug, Clone, Serialize)]
@@ -27,9 +28,13 @@ pub(super) struct Row {
     pub(super) reordered: u64,
     /// Received, and never sent.
     pub(super) unknown: u64,
+    /// The time of the signal, in UTC.
+    pub(super) signalled: String,
+    /// `None` if the master did not list its connections.
+    pub(super) other_clients: Option<OtherClients>,
 }
 
-const HEADINGS: [(&str, usize); 13] = [
+const HEADINGS: [(&str, usize); 16] = [
     ("ROUND", 5),
     ("MASTER", 24),
     ("EPOCH", 5),
@@ -43,10 +48,13 @@ const HEADINGS: [(&str, usize); 13] = [
     ("REDELIVERED", 11),
     ("REORDERED", 9),
     ("UNKNOWN", 7),
+    ("OTHERS", 9),
+    ("OTHERS ms", 9),
+    ("SIGNALLED", 20),
 ];
 
 /// Rows come one by one, so that the widths are fixed.
-fn line(cells: &[String; 13]) -> String {
+fn line(cells: &[String; 16]) -> String {
     fixed_line(cells, HEADINGS)
 }
 
@@ -69,6 +77,8 @@ pub(super) fn heading(mode: Mode) -> String {
 
 impl Row {
     pub(super) fn line(&self) -> String {
+        let others = self.other_clients;
+        let unknown = || "-".to_owned();
         line(&[
             self.round.to_string(),
             format!("{} > {}", self.old_master, self.new_master),
@@ -83,6 +93,9 @@ impl Row {
             self.redelivered.to_string(),
             self.reordered.to_string(),
             self.unknown.to_string(),
+            others.map_or_else(unknown, |it| format!("{}/{}", it.back, it.before)),
+            (others.and_then(|it| it.back_ms)).map_or_else(unknown, |ms| ms.to_string()),
+            self.signalled.clone(),
         ])
     }
 }
@@ -97,8 +110,9 @@ pub(super) struct Spread {
 
 impl Spread {
     pub(super) fn line(self, name: &str) -> String {
-        let Self { p50, p99, max } = self;
-        format!("{name:34} p50 {p50:>5} ms  p99 {p99:>5} ms  max {max:>5} ms")
+        // With fewer than 100 rounds, p99 is only another name for the maximum.
+        let Self { p50, max, .. } = self;
+        format!("{name:34} p50 {p50:>5} ms  max {max:>5} ms")
     }
 
     /// By nearest rank; zero without values.
@@ -125,6 +139,10 @@ pub(super) struct Summary {
     pub(super) all_acknowledged_ms: Spread,
     pub(super) delivered_ms: Spread,
     pub(super) caught_up_ms: Spread,
+    /// Over the rounds in which another client came back.
+    pub(super) other_clients_ms: Option<Spread>,
+    /// Other clients' connections that did not come back in time, summed over the rounds.
+    pub(super) other_clients_missing: u64,
     pub(super) sent: u64,
     pub(super) acknowledged: u64,
     pub(super) received: u64,
@@ -139,7 +157,11 @@ pub(super) struct Summary {
 impl Summary {
     pub(super) fn of(rows: &[Row], counts: Counts) -> Self {
         let spread = |time: fn(&Row) -> u64| Spread::of(rows.iter().map(time));
+        let others = || rows.iter().filter_map(|row| row.other_clients);
+        let back_ms = || others().filter_map(|it| it.back_ms);
         Self {
+            other_clients_ms: back_ms().next().map(|_| Spread::of(back_ms())),
+            other_clients_missing: others().map(|it| it.before - it.back).sum(),
             rounds: rows.len(),
             acknowledged_ms: spread(|row| row.acknowledged_ms),
             all_acknowledged_ms: spread(|row| row.all_acknowledged_ms),
@@ -158,11 +180,19 @@ impl Summary {
 
     pub(super) fn lines(&self, mode: Mode) -> Vec<String> {
         let time = |name: &str, spread: Spread| spread.line(name);
+        let mut others = self.other_clients_ms.map_or_else(
+            || format!("{:34} none seen", "signal to other clients back"),
+            |spread| time("signal to other clients back", spread),
+        );
+        if self.other_clients_missing > 0 {
+            others = format!("{others}; {} not back in time", self.other_clients_missing);
+        }
         vec![
             format!("{} rounds", self.rounds),
             time("signal to first acknowledged send", self.acknowledged_ms),
             time("signal to all producers resumed", self.all_acknowledged_ms),
             time("signal to first delivery", self.delivered_ms),
+            others,
             time(
                 &format!("restart to {}", mode.recovered_state()),
                 self.caught_up_ms,
@@ -214,12 +244,23 @@ mod tests {
             redelivered: 12,
             reordered: 0,
             unknown: 3,
+            signalled: "2027-01-06T06:30:00Z".to_owned(),
+            other_clients: Some(OtherClients {
+                before: 5,
+                back: 4,
+                back_ms: Some(1_300),
+            }),
         };
         assert_eq!(
             row.line().chars().count(),
             heading(Mode::Replicated).chars().count()
         );
-        assert!(row.line().ends_with("      3"), "{}", row.line());
+        assert!(
+            row.line()
+                .ends_with("      3        4/5       1300  2027-01-06T06:30:00Z"),
+            "{}",
+            row.line()
+        );
         let summary = Summary::of(
             &[row],
             Counts {
@@ -229,6 +270,11 @@ mod tests {
             },
         );
         assert_eq!(summary.lost, 2);
+        let others = &summary.lines(Mode::Replicated)[4];
+        assert!(
+            others.ends_with("max  1300 ms; 1 not back in time"),
+            "{others}"
+        );
         let last = summary.lines(Mode::Replicated).pop().unwrap();
         assert!(last.contains("lost 2"), "{last}");
         assert!(last.contains("unknown 3"), "{last}");

@@ -12,6 +12,7 @@ use replicamq_proto::reported::{ReportedSiteRole, SiteState};
 use replicamq_transport::clock;
 use tokio::time::{Instant, timeout};
 
+use super::cleanup::{CLEANUP_TIMEOUT, remove_queues};
 use super::load::{Gate, Load};
 use crate::site::{site_status, switchover};
 use crate::status::{Access, poll};
@@ -69,8 +70,20 @@ pub(super) async fn run(args: SwitchoverArgs) -> anyhow::Result<()> {
             "the drill did not finish: check the roles with `replicamq site status`",
         ),
     }
+    let queues = drill.load.queues().to_vec();
+    let ended = timeout(CLEANUP_TIMEOUT, drill.load.end()).await;
+    remove_queues(queues, async || {
+        let site = site_status(&drill.access).await?;
+        ensure!(
+            site.role() == ReportedSiteRole::Primary,
+            "only the primary site can delete the drill's queues, and --node is at the site {}",
+            site.name
+        );
+        Ok(Some(drill.access.clone()))
+    })
+    .await;
     outcome?;
-    drill.load.end().await?;
+    ended.unwrap_or(Ok(()))?;
     counts.require_clean()
 }
 

@@ -7,7 +7,7 @@ mod systemd;
 
 use std::process::{ExitStatus, Stdio};
 
-use anyhow::{Context, bail};
+use anyhow::{Context, bail, ensure};
 use replicamq_config::Secret;
 use tokio::process::Command;
 
@@ -37,6 +37,10 @@ impl Target {
     }
 
     pub(super) async fn new(args: &KillMasterArgs) -> anyhow::Result<Self> {
+        ensure!(
+            args.admin.context.is_none() || args.target == TargetKind::Command,
+            "--context needs --target command, because the other targets stop brokers on this machine"
+        );
         Ok(match args.target {
             TargetKind::Local => Self::Local(Local::new(&args.local_dir)?),
             TargetKind::Compose => {

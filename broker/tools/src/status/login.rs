@@ -48,6 +48,10 @@ pub(crate) struct LoginArgs {
 }
 
 impl LoginArgs {
+    pub(crate) fn user(&self) -> Option<&str> {
+        self.user.as_deref()
+    }
+
     /// The value of the `authorization` header, if a user or an access token is given.
     pub(crate) fn authorization(&self) -> anyhow::Result<Option<Secret>> {
         let token = self

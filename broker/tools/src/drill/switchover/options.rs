@@ -67,6 +67,10 @@ pub(in crate::drill) struct SwitchoverArgs {
     #[arg(long, default_value = "2", value_name = "N", help_heading = "Load")]
     pairs: NonZeroU32,
 
+    /// Messages per second, over all producers; 0 means no limit
+    #[arg(long, default_value_t = 200, value_name = "N", help_heading = "Load")]
+    rate: u32,
+
     /// Maximum number of messages awaiting a receipt, per producer
     #[arg(long, default_value = "8", value_name = "N", help_heading = "Load")]
     in_flight: NonZeroUsize,
@@ -103,6 +107,7 @@ impl SwitchoverArgs {
             opening: self.client.opening(&broker, access)?,
             broker,
             pairs: self.pairs.get() as usize,
+            rate: self.rate,
             in_flight: self.in_flight.get(),
             size: self.size as usize,
             holds_latest: false,

@@ -11,7 +11,7 @@ use tokio::process::Command;
 use tokio::time::timeout;
 
 use super::{DrillNode, Fault, KillMasterArgs, output_if};
-use crate::status::membership;
+use crate::status::{Access, membership};
 
 const NODE: &str = "{node}";
 const HOST: &str = "{host}";
@@ -81,7 +81,8 @@ impl Commands {
             args.signal != Fault::Stop || signal.has(SIGNAL),
             "--signal stop needs {SIGNAL} in --signal-command, so that the node can be resumed"
         );
-        let status = membership(&args.admin.entry()?).await?;
+        let entry = args.admin.entry().await?;
+        let status = membership(&entry).await?;
         ensure!(
             status.members.len() >= 2,
             "{} reports no other running node: a failover drill needs at least two",
@@ -89,7 +90,7 @@ impl Commands {
         );
         let mut members = Vec::new();
         for member in &status.members {
-            members.push(Member::new(member, args).await?);
+            members.push(Member::new(member, &entry, args).await?);
         }
         Ok(Self {
             members,
@@ -157,7 +158,11 @@ impl Commands {
 }
 
 impl Member {
-    async fn new(member: &MemberStatus, args: &KillMasterArgs) -> anyhow::Result<Self> {
+    async fn new(
+        member: &MemberStatus,
+        entry: &Access,
+        args: &KillMasterArgs,
+    ) -> anyhow::Result<Self> {
         let name = &member.node;
         ensure!(
             MemberRole::parse(&member.role) != MemberRole::Absent,
@@ -172,11 +177,11 @@ impl Member {
             "the node {name:?} on the host {host:?} cannot be named safely in a command: use only letters, digits, dots, hyphens and underscores"
         );
         let admin = if args.load_balancer {
-            args.admin.entry()?
+            entry.clone()
         } else {
             let admin = args.admin.access(&url)?;
             membership(&admin).await.with_context(|| {
-                format!("cannot query {name} at its own address; if only a load balancer is reachable from here, pass --load-balancer")
+                format!("cannot query {name} at its own address: if it is down, start it before the drill; if only a load balancer is reachable from here, pass --load-balancer")
             })?;
             admin
         };
