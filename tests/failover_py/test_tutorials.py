@@ -74,10 +74,10 @@ BUILDS = {"python": build_python, "go": build_go, "node": build_node, "java": bu
 
 
 class Program:
-    def __init__(self, command: list, brokers: str, output: Path) -> None:
+    def __init__(self, command: list, brokers: str, output: Path, **variables: str) -> None:
         self.output = output
         with output.open("w") as file:
-            environment = os.environ | {"BROKERS": brokers}
+            environment = os.environ | variables | {"BROKERS": brokers}
             self.process = subprocess.Popen(command, env=environment, stdin=subprocess.PIPE, stdout=file, bufsize=0)
 
     def feed(self, orders: list[str]) -> None:

@@ -10,6 +10,8 @@ public class Send {
         var brokers = System.getenv()
                 .getOrDefault("BROKERS", "tcp://127.0.0.1:61616,tcp://127.0.0.1:61626");
         var factory = new ActiveMQConnectionFactory("failover:(" + brokers + ")");
+        factory.setUserName(System.getenv("BROKER_USER"));
+        factory.setPassword(System.getenv("BROKER_PASSWORD"));
         try (var connection = factory.createConnection()) {
             var session = connection.createSession(false, Session.AUTO_ACKNOWLEDGE);
             var producer = session.createProducer(session.createQueue("orders"));

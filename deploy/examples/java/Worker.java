@@ -19,6 +19,8 @@ public class Worker {
         var brokers = System.getenv()
                 .getOrDefault("BROKERS", "tcp://127.0.0.1:61616,tcp://127.0.0.1:61626");
         var factory = new ActiveMQConnectionFactory("failover:(" + brokers + ")");
+        factory.setUserName(System.getenv("BROKER_USER"));
+        factory.setPassword(System.getenv("BROKER_PASSWORD"));
         factory.getPrefetchPolicy().setQueuePrefetch(1);
         try (var connection = factory.createConnection()) {
             var session = connection.createSession(true, Session.SESSION_TRANSACTED);

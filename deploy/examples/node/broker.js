@@ -1,9 +1,12 @@
 // Finds the master, and turns rhea's events into promises.
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import rhea from "rhea";
 
 const brokers = (process.env.BROKERS ?? "127.0.0.1:5672,127.0.0.1:5673").split(",");
+const { BROKER_CA, BROKER_USER, BROKER_PASSWORD } = process.env;
+const ca = BROKER_CA && readFileSync(BROKER_CA);
 
 // Any other error, such as a refusal by the broker, ends the program.
 export function ignoreLostConnection(error) {
@@ -11,10 +14,14 @@ export function ignoreLostConnection(error) {
 }
 
 async function open(address) {
-  const { hostname, port } = new URL(`amqp://${address}`);
+  const isTls = address.startsWith("ssl://");
+  const { hostname, port } = new URL(isTls ? address : `amqp://${address}`);
   const connection = rhea.create_container().connect({
     host: hostname,
     port,
+    ...(isTls && { transport: "tls", ca }),
+    username: BROKER_USER,
+    password: BROKER_PASSWORD,
     // A new connection each time keeps old deliveries apart from new ones.
     reconnect: false,
     // The timeout reveals a master that is frozen or has lost power.
@@ -22,7 +29,11 @@ async function open(address) {
   });
   const lost = new AbortController();
   const { signal } = lost;
-  connection.on("disconnected", () => lost.abort());
+  connection.on("disconnected", ({ error }) => {
+    // Only the master listens, so a refused connection is normal.
+    if (error && error.code !== "ECONNREFUSED") console.error(address, error.message);
+    lost.abort();
+  });
   connection.on("connection_close", () => {
     if (connection.error) console.error(address, connection.error.description);
     lost.abort();
