@@ -13,6 +13,7 @@ RUN groupadd --system --gid 10001 replicamq \
  && install -d -o replicamq -g root -m 0770 /var/lib/replicamq
 # The first variable ranks the other four below a configuration file, and lets a new store generate a messaging user.
 ENV REPLICAMQ_IMAGE_DEFAULTS=true \
+    XDG_CONFIG_HOME=/dev/shm/replicamq-config \
     REPLICAMQ_DIRECTORY=/var/lib/replicamq \
     REPLICAMQ_OPENWIRE=tcp://0.0.0.0:61616 \
     REPLICAMQ_STOMP=tcp://0.0.0.0:61613 \

@@ -91,7 +91,9 @@ def test_the_image_is_small_and_runs_as_nobody_special(containers):
     assert image["Config"]["User"] == "10001:10001"
     assert image["Config"]["Healthcheck"]["Test"][0] == "CMD"
     assert image["Config"]["StopSignal"] == "SIGTERM"
-    assert image["Size"] < 212_000_000
+    # The binary is left out, because its size depends on the build profile.
+    stat = ("run", "--rm", "--entrypoint=stat", "replicamq:local", "--format=%s", "/usr/local/bin/replicamq")
+    assert image["Size"] - int(docker(*stat)) < 160_000_000
 
 
 def test_the_containers_become_healthy(containers):

@@ -125,6 +125,35 @@ def test_a_file_decides_the_directory_and_the_listeners_and_the_health_check_fol
     assert subprocess.run(**health).returncode == 1
 
 
+def test_commands_in_the_container_find_an_admin_port_with_tls(in_image, variables, tmp_path):
+    assert "XDG_CONFIG_HOME=/dev/shm/replicamq-" in (ROOT / "deploy/docker/Dockerfile").read_text()
+    variables["XDG_CONFIG_HOME"] = f"/dev/shm/replicamq-logins-{variables['HOSTNAME']}/config"
+    authority = Authority(tmp_path / "tls")
+    keys = authority.keys("tls", "node") | {"admin_tls_ca": authority.ca, "hostname": "127.0.0.1"}
+    status = in_image("replicamq", "status")
+    # The second start has no file, so the context of the first must be gone.
+    for arguments in (["--config", tmp_path / "node.toml"], []):
+        lines = [f'{key} = "{value}"\n' for key, value in (keys | {"admin": "https://0.0.0.0:8443"}).items()]
+        (tmp_path / "node.toml").write_text("".join(lines))
+        with subprocess.Popen(**in_image(*SERVE, *arguments)) as broker:
+            try:
+                until("the status is shown", lambda: subprocess.run(**status).returncode == 0)
+            finally:
+                broker.terminate()
+
+
+def test_the_announcement_of_the_start_leaves_no_process(in_image, tmp_path):
+    start, log = in_image(*SERVE), tmp_path / "log"
+    start["env"] |= {"ACTIVEMQ_DEFAULTS": "true"}
+    with log.open("w") as file, subprocess.Popen(**start, stdout=file) as broker:
+        try:
+            until("the start is announced", lambda: "has started" in log.read_text())
+            children = ["ps", "--no-headers", "--ppid", str(broker.pid)]
+            until("the broker has no child", lambda: not subprocess.run(children, capture_output=True).stdout)
+        finally:
+            broker.terminate()
+
+
 def test_a_store_in_the_images_volume_stays_in_use(in_image, tmp_path):
     with subprocess.Popen(**in_image(*SERVE)) as broker:
         try:

@@ -16,6 +16,7 @@ from support.brokers.nodes import WAIT_SECONDS, until
 from support.clients import mqtt, stomp
 from support.clients.amqp import Amqp
 from support.clients.logins import java_logins
+from support.services.authority import Authority
 from support.services.containers import docker, require_docker
 
 # These tests build a container image.
@@ -47,7 +48,11 @@ class Container:
         return subprocess.check_output(["docker", "logs", self.name], stderr=subprocess.STDOUT, text=True)
 
     def wait(self):
-        docker("exec", self.name, "replicamq", "check", "master", "--wait", "1m")
+        # The entry point may not have saved its context yet.
+        until(
+            "the broker has started",
+            lambda: subprocess.run(["docker", "exec", self.name, "replicamq", "check", "master"]).returncode == 0,
+        )
 
     def listening(self):
         sockets = docker("exec", self.name, "sh", "-c", "cat /proc/net/tcp*")
@@ -150,6 +155,25 @@ def test_the_logins_work_alone_beside_a_token_and_after_a_restart():
         assert java_logins(broker, "admin:s3cr/t&", "admin:admin") == ["ok", "JMSSecurityException"]
         assert broker.get("admin", "s3cr/t&").ok
         assert "s3cr" not in broker.log()
+
+
+@pytest.mark.long
+def test_the_announcement_of_the_start_leaves_no_zombie():
+    with running(DEFAULTS) as broker:
+        until("the start is announced", lambda: "has started" in broker.log())
+        states = ("exec", broker.name, "sh", "-c", "cat /proc/[0-9]*/stat || true")
+        until("its process is gone", lambda: not re.search(r"^\d+ \(.*\) . 1 ", docker(*states), re.MULTILINE))
+
+
+@pytest.mark.long
+def test_docker_exec_reaches_an_admin_port_with_tls(tmp_path):
+    Authority(tmp_path / "tls").issue("node")
+    keys = {"tls_certificate": "/tls/node.pem", "tls_key": "/tls/node.key", "admin_tls_ca": "/tls/ca.pem"}
+    keys |= {"admin": "https://0.0.0.0:8161", "hostname": "127.0.0.1"}
+    (tmp_path / "tls/node.toml").write_text("".join(f'{key} = "{value}"\n' for key, value in keys.items()))
+    (tmp_path / "tls/node.key").chmod(0o644)
+    with running({}, "serve", "--config", "/tls/node.toml", options=[f"--volume={tmp_path}/tls:/tls:ro"]) as broker:
+        assert "master" in docker("exec", broker.name, "replicamq", "status")
 
 
 @pytest.mark.long
