@@ -212,6 +212,7 @@ test-scripts: build-dev ## scripts, systemd units, and the container cluster whe
 .PHONY: test-containers
 test-containers: build-dev ## the image, the Compose files and the .deb under systemd; fails without Docker
 	docker info >/dev/null
+	deploy/deps first-tier
 	deploy/deps python
 	REPLICAMQ_TEST_ALL=1 $(PYTEST) --long $(wildcard $(patsubst %,tests/deploy_py/test_%.py,image compose* systemd_*))
 
