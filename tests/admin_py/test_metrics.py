@@ -1,9 +1,11 @@
 """/metrics, and the alert rules and the dashboard in deploy/monitoring."""
 
 import json
+import os
 import re
 import time
 from contextlib import closing
+from pathlib import Path
 
 import pytest
 
@@ -93,6 +95,23 @@ def test_the_busy_time_of_the_nodes_thread_grows_with_work_and_not_with_the_cloc
             client.send("/queue/work", "x")
     until("the work is counted", lambda: busy() > before)
     until("waiting is not counted", lambda: busy() < (time.monotonic() - started) / 2)
+
+
+def test_the_cpu_time_and_the_memory_of_the_process_are_the_kernels(start_broker):
+    node = start_broker()
+
+    def from_kernel():
+        fields = Path(f"/proc/{node.process.pid}/stat").read_text().rsplit(") ", 1)[1].split()
+        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK"), int(fields[21]) * os.sysconf(
+            "SC_PAGESIZE"
+        )
+
+    before, _ = from_kernel()
+    cpu, memory = (series(node, f"process_{name}")[""] for name in ("cpu_seconds_total", "resident_memory_bytes"))
+    after, resident = from_kernel()
+    # The kernel rounds both of its times down to a tick.
+    assert cpu > 0 and before - 0.001 <= cpu <= after + 0.02
+    assert memory == pytest.approx(resident, rel=0.2)
 
 
 def test_the_largest_backlogs_and_the_last_backup_have_series(start_broker, tmp_path):

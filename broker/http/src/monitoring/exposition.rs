@@ -3,6 +3,7 @@
 //! A node reports only itself. The master adds the broker and the replication links, so sums over nodes are correct.
 
 mod network;
+mod process;
 mod site;
 #[cfg(test)]
 mod tests;
@@ -189,6 +190,7 @@ impl Collector for Scrape {
     fn encode(&self, encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let (out, node) = (&mut Writer(encoder), &self.node);
         out.table(PROCESS, &[([], node)])?;
+        out.process()?;
         let help = "The time from proposing a log entry to its commit.";
         out.histogram("commit_duration_seconds", help, &node.commits)?;
         out.histogram(
@@ -197,6 +199,7 @@ impl Collector for Scrape {
             &node.syncs,
         )?;
         out.refusals(node)?;
+        out.problems_by_node(node)?;
         let certificates = node
             .certificates
             .iter()
@@ -295,6 +298,21 @@ impl Writer<'_> {
         let denials = denials.map(|(source, count)| ([("source", source)], Count(count)));
         let help = "Requests that were refused for lack of a right.";
         self.family(("denials", Counter, help), denials)
+    }
+
+    fn problems_by_node(&mut self, node: &NodeMetrics) -> fmt::Result {
+        // One series always exists, as for `problem`.
+        let mut all = std::collections::BTreeMap::from([(("store_damaged", &node.health.node), 0)]);
+        all.extend(
+            node.node_problems
+                .iter()
+                .map(|(code, node)| ((*code, node), 1)),
+        );
+        let all = all
+            .into_iter()
+            .map(|((code, node), count)| ([("code", code), ("node", node.as_str())], Count(count)));
+        let help = "Problems of single nodes that this node knows of.";
+        self.family(("node_problem", Gauge, help), all)
     }
 
     fn problems_by_code(&mut self, status: &StatusResponse) -> fmt::Result {

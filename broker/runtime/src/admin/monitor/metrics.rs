@@ -27,6 +27,8 @@ pub struct NodeMetrics {
     pub health: wire::HealthResponse,
     /// The node's own view, with destinations and durable subscriptions on the master. `None` if the node loop does not answer.
     pub status: Option<wire::StatusResponse>,
+    /// The problems that concern one node, each as its code and that node's name.
+    pub node_problems: Vec<(&'static str, String)>,
     /// Only on the master.
     pub totals: Option<wire::BrokerTotals>,
     /// `None` for the memory store, or if the disk does not answer.
@@ -108,9 +110,15 @@ impl AdminHandle {
         let monitor = self.monitor();
         let elections = monitor.elections().completed();
         let clock_difference_ms = monitor.peers().clock_difference_ms();
+        let health = self.local_health();
+        let findings = monitor.findings(&health.node).into_iter();
+        let node_problems = findings
+            .flat_map(|(node, found)| found.into_keys().map(move |it| (it.code(), node.clone())))
+            .collect();
         Ok(NodeMetrics {
+            node_problems,
             clock_difference_ms,
-            health: self.local_health(),
+            health,
             status,
             totals: totals.flatten(),
             disk,
