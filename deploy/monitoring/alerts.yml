@@ -305,6 +305,14 @@ groups:
           summary: "ZooKeeper is slow, which delays the elections of {{ $labels.job }}."
           description: "Check ZooKeeper's disk and load, and the network to it."
 
+      - alert: ReplicaMQRestoreIncomplete
+        expr: max by (job) (replicamq_problem{code="restore_incomplete"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} was restored from a backup, and takes no clients until it has more nodes."
+          description: "Add the other nodes with `replicamq cluster add`. `replicamq status` shows how many are needed."
+
       - alert: ReplicaMQStoreDamaged
         expr: max by (job) (replicamq_problem{code="store_damaged"}) > 0
         for: 1m

@@ -418,6 +418,19 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'replicamq_problem{job="replicamq", instance="a", code="restore_incomplete"}', values: 1x3 stale}
+    alert_rule_test:
+      - {alertname: ReplicaMQRestoreIncomplete, eval_time: 5m}
+      - alertname: ReplicaMQRestoreIncomplete
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {job: replicamq, severity: critical}
+            exp_annotations:
+              summary: "replicamq was restored from a backup, and takes no clients until it has more nodes."
+              description: "Add the other nodes with `replicamq cluster add`. `replicamq status` shows how many are needed."
+
+  - interval: 1m
+    input_series:
       - {series: 'replicamq_problem{job="replicamq", instance="a", code="store_damaged"}', values: 1x3 stale}
     alert_rule_test:
       - {alertname: ReplicaMQStoreDamaged, eval_time: 5m}

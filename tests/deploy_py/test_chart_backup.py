@@ -64,3 +64,9 @@ def test_a_restore_is_repeated_until_it_completes_and_never_after(script, broker
         (data / leftover).touch()
     assert f"Restored {data} for node mq-0" in script("restore.sh", "latest", data, "mq-0")
     assert "already has a store" in script("restore.sh", "latest", data, "mq-0")
+
+
+def test_a_restore_waits_for_more_brokers_unless_it_may_serve_alone(script, broker, tmp_path):
+    script("backup.sh", "7", "--config", broker.configuration)
+    assert "takes no clients" in script("restore.sh", "latest", tmp_path / "waits", "mq-0")
+    assert "takes no clients" not in script("restore.sh", "latest", tmp_path / "alone", "mq-0", "--serve-alone")

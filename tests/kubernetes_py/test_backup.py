@@ -80,8 +80,9 @@ def test_a_backup_outlives_its_release_and_becomes_a_cluster(release):
 
     restored = Release(release.namespace, "restored", SMALL)
     restored.install({"replicaCount": 1, "restore": {"claim": f"{release.fullname}-backup", "backup": backups[0]}})
-    send(restored, "orders", "fourth")
     restored.upgrade({"replicaCount": 3, "restore": {"claim": ""}, "backup": {"enabled": True}})
+    await_service(restored)
+    send(restored, "orders", "fourth")
     assert len(back_up(restored, "cluster")) == 1
     restored.make_master(f"{restored.fullname}-1")
     await_service(restored)

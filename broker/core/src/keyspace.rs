@@ -50,6 +50,7 @@
 //! | `G` | nothing | nothing: a forced promotion awaits its first broker | `site.rs` |
 //! | `Y`, `Z` | see `broker/site` | a site's own records, and its staged snapshot | `site.rs` |
 //! | `Y` | `u`, or `v` and a salvage's id | nothing: a recount is requested, or complete | `salvage.rs` |
+//! | `Y` | `w` | nothing: a restored store waits for more nodes | `restore.rs` |
 //! | `V` | nothing | u32: the format of all this; a store without it has format 1 | `format.rs` |
 //!
 //! Records, marks, failures, slots, pages and branches are read completely when a mastership begins;

@@ -49,7 +49,7 @@ pub use broker::{
 pub use compatibility::{Compatibility, Difference};
 pub use keyspace::body::CHUNK_BYTES;
 pub use keyspace::format::{FORMAT as KEYSPACE_FORMAT, MINIMUM as KEYSPACE_FORMAT_MIN};
-pub use keyspace::restore::DISCARDED_ON_RESTORE;
+pub use keyspace::restore::{AWAITS_COPIES_KEY, DISCARDED_ON_RESTORE};
 pub use keyspace::{site, summary};
 pub use limits::identity::{AMQP_CONNECTION_PREFIX, Identity};
 pub use limits::{Limits, MESSAGE_BYTES_MAX, TRANSACTION_BYTES_MAX};

@@ -8,6 +8,7 @@ mod format;
 mod handover;
 mod reconfigure;
 mod recount;
+mod restore;
 mod site;
 #[cfg(test)]
 mod tests;
@@ -123,6 +124,8 @@ pub struct Node {
     is_disk_low: bool,
     /// See [`Node::set_salvage_id`].
     salvage_id: Option<Vec<u8>>,
+    /// The last recount has found the marker of a restore, and this node has not deleted it since.
+    awaits_copies: bool,
     quorum_effects: Vec<replicamq_quorum::Effect>,
     broker_effects: Vec<replicamq_core::Effect>,
 }
@@ -147,6 +150,7 @@ impl Node {
             disk_shortage: None,
             is_disk_low: false,
             salvage_id: None,
+            awaits_copies: false,
             quorum_effects: Vec::new(),
             broker_effects: Vec::new(),
         }

@@ -10,6 +10,7 @@ mod checksum;
 mod contents;
 mod create;
 mod export;
+mod owner;
 mod restore;
 mod site;
 mod stored;

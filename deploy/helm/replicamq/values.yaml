@@ -317,3 +317,5 @@ restore:
   claim: ""
   # The backup's directory on that claim, or `latest`.
   backup: latest
+  # Take clients with that one broker. Otherwise mode=replicated waits for the upgrade that adds the others.
+  serveAlone: false

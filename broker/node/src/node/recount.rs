@@ -1,6 +1,6 @@
 //! Runs the recount that precedes each broker, and commits its batches one at a time.
 
-use replicamq_core::{Recount, RecountStep};
+use replicamq_core::{AWAITS_COPIES_KEY, Recount, RecountStep};
 use replicamq_quorum::{Epoch, Sequence};
 
 use super::{Node, Service};
@@ -12,6 +12,7 @@ pub(super) struct Recounting {
     epoch: Epoch,
     recount: Recount,
     is_reading: bool,
+    awaits_copies: bool,
     /// The entry of its last batch.
     proposed: Sequence,
 }
@@ -19,6 +20,7 @@ pub(super) struct Recounting {
 impl Recounting {
     pub(super) fn loaded(&mut self, page: super::Page, effects: &mut Vec<Effect>) {
         self.is_reading = false;
+        self.awaits_copies |= page.pairs.iter().any(|(key, _)| key == AWAITS_COPIES_KEY);
         self.recount.loaded(page.pairs, page.more);
         let notes = self.recount.take_notes().into_iter();
         effects.extend(notes.map(|note| Effect::Client(replicamq_core::Effect::Note(note))));
@@ -36,6 +38,7 @@ impl Node {
             epoch,
             recount: Recount::new(self.salvage_id.as_deref()),
             is_reading: false,
+            awaits_copies: false,
             proposed: Sequence(0),
         }));
         self.continue_recount(now, effects);
@@ -65,6 +68,7 @@ impl Node {
                     self.quorum_moved(now, effects);
                 }
                 RecountStep::Done(losses) => {
+                    self.awaits_copies = state.awaits_copies;
                     let boot = Box::new(Boot::new(self.config.limits.clone(), losses));
                     let (epoch, step) = (state.epoch, boot.next());
                     self.service = Service::Booting { epoch, boot };

@@ -134,6 +134,7 @@ impl Engine {
             _ if master.is_none() => Readiness::NoMaster,
             Role::Master { .. } if !quorum.lease_held(now.monotonic_ms) => Readiness::NoMaster,
             Role::Master { .. } if self.node.is_held_by_site(now) => Readiness::StandbyMaster,
+            Role::Master { .. } if self.missing_copies().is_some() => Readiness::StandbyMaster,
             Role::Master { .. } if self.require_master().is_ok() => Readiness::Master,
             Role::Master { .. } => Readiness::Recovering,
             _ => {
@@ -193,6 +194,9 @@ impl Engine {
         monitor
             .conditions()
             .set(Condition::CollectorFailing, self.spans.failure(now_ms));
+        monitor
+            .conditions()
+            .set(Condition::RestoreIncomplete, self.missing_copies());
         // Brokers that share a store may also share a host and its ports.
         if self.seat.is_none() {
             monitor

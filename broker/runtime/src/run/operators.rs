@@ -41,6 +41,14 @@ impl Engine {
     }
 }
 
+/// Whether the caller could delete its own copy of messages once the request is confirmed.
+fn adds_messages(request: &Request) -> bool {
+    if let Request::As(_, request) = request {
+        return adds_messages(request);
+    }
+    matches!(request, Request::Import(_) | Request::ImportBody(_))
+}
+
 impl NodeLoop for Engine {
     fn node(&self) -> &Node {
         &self.node
@@ -99,7 +107,9 @@ impl NodeLoop for Engine {
         let (answer, pending) = oneshot::channel();
         self.last_operator += 1;
         let token = self.last_operator;
-        if self.node.request(token, request, now(), &mut self.effects) {
+        if let Some(reason) = self.missing_copies().filter(|_| adds_messages(&request)) {
+            drop(answer.send(Err(AdminError::Refused(reason))));
+        } else if self.node.request(token, request, now(), &mut self.effects) {
             self.requests.insert(token, answer);
         } else {
             drop(answer.send(Err(self.not_serving())));

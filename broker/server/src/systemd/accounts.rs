@@ -1,5 +1,6 @@
 //! Looks up and creates system users and groups, with the programs that use every source that the host has configured.
 
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, ensure};
@@ -41,6 +42,15 @@ pub(crate) fn create(user: &str, group: &str, home: &str) -> anyhow::Result<()> 
         )?;
     }
     Ok(())
+}
+
+/// Changes the owner of everything in `directory` that `user` does not own. Follows no links, and stays on one file system.
+pub(crate) fn give_tree(directory: &Path, user: u32, group: Option<u32>) -> anyhow::Result<()> {
+    let (directory, user) = (directory.to_string_lossy(), user.to_string());
+    let owner = group.map_or_else(|| user.clone(), |group| format!("{user}:{group}"));
+    let select = [&*directory, "-xdev", "!", "-uid", &user];
+    let change = ["-execdir", "chown", "--no-dereference", &owner, "{}", "+"];
+    run("find", &[&select[..], &change].concat()).map(drop)
 }
 
 pub(crate) fn group_id(name: &str) -> Option<u32> {

@@ -305,22 +305,9 @@ impl Step<'_> {
             .all(|it| it.file_name() == "lost+found");
         let is_own = is_empty || holds_store(&directory)? && is_dedicated(&directory)?;
         // The group of a directory that the account already has may be the operator's choice.
-        let owner = if directory.metadata()?.uid() == user {
-            user.to_string()
-        } else {
-            format!("{user}:{}", groups[0])
-        };
+        let group = (directory.metadata()?.uid() != user).then(|| groups[0]);
         if is_own {
-            let change = ["-execdir", "chown", "--no-dereference", &owner, "{}", "+"];
-            let select = [&*shown, "-xdev", "!", "-uid", &user.to_string()].map(str::to_owned);
-            run(
-                "find",
-                &select
-                    .iter()
-                    .map(String::as_str)
-                    .chain(change)
-                    .collect::<Vec<_>>(),
-            )?;
+            super::accounts::give_tree(&directory, user, group)?;
         }
         Ok(())
     }

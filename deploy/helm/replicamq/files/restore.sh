@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Usage: restore.sh BACKUPS NAME|latest DATA NODE
+# Usage: restore.sh BACKUPS NAME|latest DATA NODE [OPTION...]
 # Restores a backup unless DATA has a store. It runs at every start of the pod.
 set -euo pipefail
 shopt -s nullglob
@@ -18,4 +18,4 @@ if [[ ! -d $name ]]; then
     echo "restore.backup: the claim has no backup \"$name\". Available: ${backups[*]:-none}" >&2
     exit 1
 fi
-exec replicamq restore "./$name" --directory "$data" --node "$node"
+exec replicamq restore "./$name" --directory "$data" --node "$node" "${@:5}"

@@ -15,6 +15,9 @@
     - {{ quote .Values.restore.backup }}
     - {{ (include "replicamq.fixedKeys" . | fromYaml).directory }}
     - {{ include "replicamq.fullname" . }}-0
+    {{- if .Values.restore.serveAlone }}
+    - --serve-alone
+    {{- end }}
   volumeMounts:
     - {name: data, mountPath: /var/lib/replicamq}
     - {name: backups, mountPath: /backups, readOnly: true}

@@ -42,10 +42,11 @@ pub(crate) enum Condition {
     SlowZooKeeper,
     CollectorFailing,
     SnapshotOutrun,
+    RestoreIncomplete,
 }
 
 impl Condition {
-    pub(crate) const ALL: [Self; 16] = [
+    pub(crate) const ALL: [Self; 17] = [
         Self::SlowDisk,
         Self::SlowLink,
         Self::ClockDifference,
@@ -62,6 +63,7 @@ impl Condition {
         Self::SlowZooKeeper,
         Self::CollectorFailing,
         Self::SnapshotOutrun,
+        Self::RestoreIncomplete,
     ];
 
     pub(crate) fn code(self) -> &'static str {
@@ -82,6 +84,7 @@ impl Condition {
             Self::SlowZooKeeper => "slow_zookeeper",
             Self::CollectorFailing => "collector_failing",
             Self::SnapshotOutrun => "snapshot_outrun",
+            Self::RestoreIncomplete => "restore_incomplete",
         }
     }
 
@@ -129,6 +132,9 @@ impl Condition {
             Self::SnapshotOutrun => {
                 "The master keeps more log for this attempt. If the problem persists, check the replica's disk and network link, and free disk space on the master, raise log_retention_bytes or slow the producers."
             }
+            Self::RestoreIncomplete => {
+                "Run `replicamq cluster add NODE` for each other node, and start it with an empty directory. To accept messages with only one copy, restore again with --serve-alone."
+            }
             Self::SlowZooKeeper => {
                 "Elections wait for several such writes. Check ZooKeeper's disk and load, and the network to it."
             }
@@ -148,7 +154,7 @@ impl Condition {
 
     pub(crate) fn problem(self, node: &str, detail: &str) -> wire::Problem {
         let severity = match self {
-            Self::CertificateExpired => CRITICAL,
+            Self::CertificateExpired | Self::RestoreIncomplete => CRITICAL,
             Self::StoreRepaired => INFO,
             _ => WARNING,
         };

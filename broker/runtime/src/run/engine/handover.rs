@@ -1,9 +1,9 @@
 //! Closes the client ports at the end of a drain, and reports the work that remained. They also stay closed on a
-//! less secure node that was elected only because it had the latest log.
+//! less secure node that was elected only because it had the latest log, and in a restored cluster that has too few nodes.
 
 use replicamq_core::{Broker, Command};
 use replicamq_node::Drained;
-use replicamq_quorum::NodeId;
+use replicamq_quorum::{NodeId, Role};
 use tokio::sync::watch;
 
 use super::{Engine, now};
@@ -49,6 +49,7 @@ impl Engine {
             self.clients.close().await?;
         } else if self.handover.has_closed_ports
             && !self.handover.is_less_secure
+            && self.missing_copies().is_none()
             && self.node.accepts_commands(now())
         {
             self.handover.has_closed_ports = false;
@@ -69,13 +70,40 @@ impl Engine {
     pub(super) fn open_unless_less_secure(&mut self) -> anyhow::Result<()> {
         let is_chosen = self.is_standalone() || self.node.quorum().was_designated();
         let Some(node) = self.more_secure_members().next().filter(|_| !is_chosen) else {
-            return Ok(self.clients.open()?);
+            return self.open_unless_restored();
         };
         tracing::warn!(
             "this node lacks the logins or permission rules of {node}, so it hands over without serving clients"
         );
         (self.handover.has_closed_ports, self.handover.is_less_secure) = (true, true);
         Ok(())
+    }
+
+    fn open_unless_restored(&mut self) -> anyhow::Result<()> {
+        let Some(reason) = self.missing_copies() else {
+            return Ok(self.clients.open()?);
+        };
+        self.handover.has_closed_ports = true;
+        self.progress.held_by_site(&reason);
+        Ok(())
+    }
+
+    /// Why a restored cluster takes no clients yet.
+    pub(in crate::run) fn missing_copies(&self) -> Option<String> {
+        let (voters, needed) = (self.node.quorum().size(), self.node.voters_after_restore());
+        (self.node.awaits_copies() && !self.is_standalone() && voters < needed).then(|| {
+            format!("the restored cluster takes no clients until it has {needed} nodes, and it has {voters}")
+        })
+    }
+
+    /// Records that the wait has ended. [`Self::follow_handover`] opens the ports.
+    pub(super) fn follow_restore(&mut self) {
+        if self.node.awaits_copies() && self.missing_copies().is_none() {
+            self.node.end_wait_for_copies(now(), &mut self.effects);
+            if let Role::Master { epoch } = self.node.quorum().role() {
+                self.progress.status(&format!("master in epoch {epoch}"));
+            }
+        }
     }
 
     pub(super) fn yield_if_less_secure(&mut self) {

@@ -35,6 +35,7 @@ impl Engine {
         self.apply_reloads();
         self.on_quorum(QuorumEvent::Tick);
         self.follow_size();
+        self.follow_restore();
         self.yield_if_less_secure();
         self.advertise();
         self.tend_group();
