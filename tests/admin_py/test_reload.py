@@ -124,7 +124,9 @@ def test_a_reload_reaches_every_node_and_status_shows_differences(tmp_path):
             if node is not master:
                 assert node.command("user", "remove", "leaves").returncode == 0
                 edit(node.configuration, "only.old", "only.new")
-        assert replica.command("reload").returncode == 0
+        replica.configuration.write_text(f'members = "{",".join(cluster.nodes)}"\n{replica.configuration.read_text()}')
+        reloaded = replica.command("reload")
+        assert reloaded.returncode == 0 and "members" not in reloaded.stdout + reloaded.stderr
         until("no difference shows", lambda: not problems())
 
         old = master.key("node")

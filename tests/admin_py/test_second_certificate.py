@@ -41,3 +41,27 @@ def test_a_missing_or_foreign_key_is_refused(keys):
         flags = [f"--{name.replace('_', '-')}={path}" for name, path in (keys | {"tls_sni_key": key}).items() if path]
         done = replicamq("serve", "--check-config", "--stomp=ssl://127.0.0.1:0", *flags)
         assert done.returncode and reason in done.stderr and "tls_sni_key" in done.stderr.replace("-", "_")
+
+
+@pytest.mark.parametrize("fault", ["old key", "missing key"])
+def test_an_unusable_renewal_is_a_problem_until_it_is_corrected(start_broker, tmp_path, keys, fault):
+    (port,) = free_ports(1)
+    settings = "".join(f'{key} = "{keys[key]}"\n' for key in ("tls_certificate", "tls_key"))
+    node = start_broker(f'mqtt = "ssl://127.0.0.1:{port}"\n{settings}')
+    before = keys["tls_certificate"].read_text()
+
+    def problems():
+        return [it["summary"] for it in node.command_json("status")["problems"] if it["code"] == "tls_file_unusable"]
+
+    def serves(certificate):
+        return ssl.get_server_certificate(("127.0.0.1", port)).split() == certificate.split()
+
+    if fault == "missing key":
+        keys["tls_key"].unlink()
+    keys["tls_sni_certificate"].replace(keys["tls_certificate"])
+    (summary,) = until("the file is reported", problems)
+    assert str(keys["tls_key"]) in summary and node.command_json("status")["node"] in summary
+    assert serves(before)
+    keys["tls_sni_key"].replace(keys["tls_key"])
+    until("the renewed certificate is served", lambda: serves(keys["tls_certificate"].read_text()))
+    until("the problem has ended", lambda: not problems())

@@ -16,7 +16,7 @@ NOBODY = 65534
 @pytest.fixture(scope="module")
 def backup(tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("source")
-    (folder / "token").write_text("the token of the old broker")
+    (folder / "token").write_text("the-token-of-the-old-broker")
     source = Member(folder / "old", "old", folder / "token").start()
     try:
         source.send(5)
@@ -80,7 +80,7 @@ def test_a_restored_node_waits_for_a_second_copy_and_only_once(cluster: Resizabl
 def test_the_wait_of_five_nodes_survives_a_failover(cluster: Resizable, backup: Path) -> None:
     def add(name: str) -> None:
         cluster.command("add", name, "--no-wait")
-        cluster.nodes[name].configure(cluster.zookeeper, 5).join()
+        cluster.nodes[name].configure(cluster.zookeeper, None, keys='members = "n1,n2,n3,n4,n5"\n').join()
         cluster.command("add", name)
 
     founder = restore(cluster, backup, 5)

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use crate::clock;
 
 /// The files are looked at again at most so often, and only when somebody asks.
-const LOOK_EVERY_MS: u64 = 5_000;
+pub(crate) const LOOK_EVERY_MS: u64 = 5_000;
 
 /// Something that was read from files.
 pub struct Renewed<T, E> {
@@ -28,15 +28,19 @@ struct Current<T> {
     value: T,
     /// What the files were when they were read.
     stamps: Vec<Option<Stamp>>,
+    /// Why the last attempt failed. It is repeated even if the files seem unchanged.
+    failure: Option<String>,
     look_again_ms: u64,
 }
 
-/// A file that was written or replaced has another.
+/// A file that was written, replaced or given other permissions has another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stamp {
     inode: u64,
     bytes: u64,
     modified: (i64, i64),
+    /// The mode, the owner and the group.
+    access: [u32; 3],
 }
 
 impl Stamp {
@@ -47,6 +51,7 @@ impl Stamp {
             inode: found.ino(),
             bytes: found.size(),
             modified: (found.mtime(), found.mtime_nsec()),
+            access: [found.mode(), found.uid(), found.gid()],
         })
     }
 }
@@ -82,6 +87,7 @@ where
         let current = Current {
             value: (files.read)()?,
             stamps,
+            failure: None,
             look_again_ms: clock::monotonic_ms() + LOOK_EVERY_MS,
         };
         Ok(Self {
@@ -114,13 +120,13 @@ where
                 return;
             }
             current.look_again_ms = now_ms + LOOK_EVERY_MS;
-            current.stamps.clone()
+            current.failure.is_none().then(|| current.stamps.clone())
         };
         let files = Arc::clone(&self.files);
         // A disk that hangs holds up this client, and nobody else.
         let looking = tokio::task::spawn_blocking(replicamq_panics::inherit(move || {
             let stamps = files.stamps();
-            (stamps != before).then(|| (stamps, (files.read)()))
+            (Some(&stamps) != before.as_ref()).then(|| (stamps, (files.read)()))
         }));
         let Ok(Some((stamps, read))) = looking.await else {
             return;
@@ -129,14 +135,18 @@ where
         current.stamps = stamps;
         match read {
             Ok(value) => {
-                current.value = value;
+                (current.value, current.failure) = (value, None);
                 tracing::info!("reloaded {}", self.name);
             }
             Err(unusable) => {
-                tracing::error!(
-                    "cannot reload {}, keeping the previous version: {unusable}",
-                    self.name
-                );
+                let failure = unusable.to_string();
+                if current.failure.as_ref() != Some(&failure) {
+                    tracing::error!(
+                        "cannot reload {}, keeping the previous version: {failure}",
+                        self.name
+                    );
+                }
+                current.failure = Some(failure);
             }
         }
     }
@@ -145,5 +155,28 @@ where
     #[cfg(any(test, feature = "test-support"))]
     pub fn look_again(&self) {
         self.current().look_again_ms = 0;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicU32, Ordering};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_failed_read_is_repeated_although_the_file_is_unchanged() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let reads = AtomicU32::new(0);
+        let read = move || match reads.fetch_add(1, Ordering::Relaxed) {
+            1 => Err("permission denied"),
+            count => Ok(count),
+        };
+        let renewed = Renewed::new("the file", vec![file.path().to_owned()], read).unwrap();
+        fs::write(file.path(), "new").unwrap();
+        for expected in [0, 2, 2] {
+            renewed.look_again();
+            assert_eq!(renewed.get().await, expected);
+        }
     }
 }

@@ -8,6 +8,7 @@ pub mod authority;
 mod connector;
 pub mod database;
 mod expiry;
+mod file_check;
 mod files;
 mod handshake_signature;
 pub(crate) mod keystore;
@@ -26,6 +27,7 @@ use tokio_rustls::rustls::{AlertDescription, CertificateError, Error};
 
 pub use connector::{Trust, TrustPem, server_name};
 pub use expiry::Expiries;
+pub use file_check::FileCheck;
 pub use listener::{Acceptor, check, subject};
 pub use network::check_network;
 pub use nodes::{NodeTls, check_links};

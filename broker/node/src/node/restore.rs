@@ -1,4 +1,4 @@
-//! Decides when a restored cluster has enough nodes to take clients.
+//! Keeps the marker with which a restored cluster waits for more nodes.
 //!
 //! The marker is a replicated record, so the wait survives restarts and failovers. Its deletion is an entry after the one
 //! that added the last voter, so a cluster that is shrunk later does not wait again.
@@ -8,7 +8,6 @@ use prost::Message as _;
 use replicamq_core::AWAITS_COPIES_KEY;
 use replicamq_proto::store::v1::op::Kind;
 use replicamq_proto::store::v1::{Batch, Op};
-use replicamq_quorum::majority;
 
 use super::Node;
 use crate::event::{Effect, Now};
@@ -18,13 +17,6 @@ impl Node {
     #[must_use]
     pub fn awaits_copies(&self) -> bool {
         self.awaits_copies && self.broker().is_some()
-    }
-
-    /// The fewest voters whose quorum is as large as that of the configured number, and more than one node.
-    #[must_use]
-    pub fn voters_after_restore(&self) -> usize {
-        let copies = majority(self.config.quorum.replicas).max(2);
-        2 * (copies - 1)
     }
 
     /// Deletes the marker. Does nothing while commands are not accepted.

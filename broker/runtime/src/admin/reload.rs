@@ -95,10 +95,13 @@ fn prepare(source: &dyn ConfigSource, running: &Effective) -> anyhow::Result<Pre
         return Err(refusal.clone().into());
     }
     loaded.warnings.extend(effective.warnings());
+    // Only a starting node uses the list of members, so a restart would change nothing.
+    let mut needs_restart = reloaded.needs_restart;
+    needs_restart.retain(|key| *key != "members");
     Ok(Prepared {
         effective,
         applied,
-        needs_restart: reloaded.needs_restart,
+        needs_restart,
         sources,
         warnings: loaded.warnings,
     })

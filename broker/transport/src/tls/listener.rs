@@ -1,7 +1,7 @@
 //! The side that listens. It shows the certificate that lies on the disk now: one that was renewed
 //! counts for the next connection.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -148,20 +148,7 @@ impl Acceptor {
 
     pub fn with_offer(files: &Tls, offer: Offer) -> Result<Self, Unusable> {
         let files = files.clone();
-        let authorities = files.clients.as_ref().map(|clients| &clients.ca);
-        let paths = [&files.certificate, &files.key].into_iter();
-        let paths = paths
-            .chain(authorities)
-            .chain(&files.stores.revocations)
-            .chain(
-                files
-                    .stores
-                    .sni_identity
-                    .iter()
-                    .flat_map(|(certificate, key)| [certificate, key]),
-            )
-            .cloned()
-            .collect();
+        let paths = paths(&files);
         let read = move || read(&files, offer);
         Ok(Self {
             acceptors: Renewed::new("the TLS certificate", paths, read)?,
@@ -225,6 +212,19 @@ impl Acceptor {
         self.tell_age(&acceptors.certificate);
         acceptors
     }
+}
+
+/// The files that a listener reads.
+pub(super) fn paths(files: &Tls) -> Vec<PathBuf> {
+    let authorities = files.clients.as_ref().map(|clients| &clients.ca);
+    let named = files.stores.sni_identity.iter();
+    [&files.certificate, &files.key]
+        .into_iter()
+        .chain(authorities)
+        .chain(&files.stores.revocations)
+        .chain(named.flat_map(|(certificate, key)| [certificate, key]))
+        .cloned()
+        .collect()
 }
 
 /// When the certificate expires. Fails for files that a listener would not load.

@@ -5,9 +5,11 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use replicamq_cluster::Membership;
+use replicamq_panics::inherit;
 use replicamq_proto::admin::v1 as wire;
 use replicamq_storage::milliseconds;
 use replicamq_transport::clock;
+use replicamq_transport::tls::FileCheck;
 
 use super::problems::{CRITICAL, INFO, WARNING};
 use super::repairs::Repairs;
@@ -43,10 +45,11 @@ pub(crate) enum Condition {
     CollectorFailing,
     SnapshotOutrun,
     RestoreIncomplete,
+    TlsFileUnusable,
 }
 
 impl Condition {
-    pub(crate) const ALL: [Self; 17] = [
+    pub(crate) const ALL: [Self; 18] = [
         Self::SlowDisk,
         Self::SlowLink,
         Self::ClockDifference,
@@ -64,6 +67,7 @@ impl Condition {
         Self::CollectorFailing,
         Self::SnapshotOutrun,
         Self::RestoreIncomplete,
+        Self::TlsFileUnusable,
     ];
 
     pub(crate) fn code(self) -> &'static str {
@@ -85,6 +89,7 @@ impl Condition {
             Self::CollectorFailing => "collector_failing",
             Self::SnapshotOutrun => "snapshot_outrun",
             Self::RestoreIncomplete => "restore_incomplete",
+            Self::TlsFileUnusable => "tls_file_unusable",
         }
     }
 
@@ -134,6 +139,9 @@ impl Condition {
             }
             Self::RestoreIncomplete => {
                 "Run `replicamq cluster add NODE` for each other node, and start it with an empty directory. To accept messages with only one copy, restore again with --serve-alone."
+            }
+            Self::TlsFileUnusable => {
+                "Correct the file or its permissions. The node tries again every five seconds, and could not start with it. A key in /run/credentials is a copy that only a restart of the unit renews."
             }
             Self::SlowZooKeeper => {
                 "Elections wait for several such writes. Check ZooKeeper's disk and load, and the network to it."
@@ -209,6 +217,7 @@ impl AdminHandle {
     /// must run. Never returns.
     pub(crate) async fn watch_conditions(self) {
         let thread = tokio::runtime::Handle::current().metrics();
+        let mut files = FileCheck::new(self.config());
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
             let busy_ms = milliseconds(thread.worker_total_busy_duration(0));
@@ -216,7 +225,27 @@ impl AdminHandle {
             published.store(busy_ms, Ordering::Relaxed);
             self.check_capacity();
             self.check_certificates(&self.certificate_expiries().await.unwrap_or_default());
+            if files.is_due(clock::monotonic_ms()) {
+                files = self.check_tls_files(files).await;
+            }
         }
+    }
+
+    async fn check_tls_files(&self, mut files: FileCheck) -> FileCheck {
+        let check = move || {
+            files.run(clock::monotonic_ms());
+            files
+        };
+        let Ok(files) = tokio::task::spawn_blocking(inherit(check)).await else {
+            return FileCheck::new(self.config());
+        };
+        let failures: Vec<_> = files.failures().collect();
+        let detail = (!failures.is_empty())
+            .then(|| format!("a TLS file cannot be loaded: {}", failures.join("; ")));
+        let mut conditions = self.monitor().conditions();
+        conditions.set(Condition::TlsFileUnusable, detail);
+        drop(conditions);
+        files
     }
 
     fn check_capacity(&self) {

@@ -3,7 +3,7 @@
 
 use replicamq_core::{Broker, Command};
 use replicamq_node::Drained;
-use replicamq_quorum::{NodeId, Role};
+use replicamq_quorum::{NodeId, Role, majority};
 use tokio::sync::watch;
 
 use super::{Engine, now};
@@ -90,8 +90,22 @@ impl Engine {
 
     /// Why a restored cluster takes no clients yet.
     pub(in crate::run) fn missing_copies(&self) -> Option<String> {
-        let (voters, needed) = (self.node.quorum().size(), self.node.voters_after_restore());
-        (self.node.awaits_copies() && !self.is_standalone() && voters < needed).then(|| {
+        if !self.node.awaits_copies() {
+            return None;
+        }
+        // The node's own settings have the intended size, whereas the quorum has the present one.
+        let configured = self
+            .reloads
+            .effective
+            .borrow()
+            .own
+            .cluster
+            .as_ref()?
+            .replicas;
+        let copies = majority(configured as usize).max(2);
+        // The fewest voters whose majority is that large.
+        let (voters, needed) = (self.node.quorum().size(), 2 * (copies - 1));
+        (voters < needed).then(|| {
             format!("the restored cluster takes no clients until it has {needed} nodes, and it has {voters}")
         })
     }
