@@ -329,7 +329,7 @@ groups:
           description: "`replicamq status` names it. Check its disk."
 
       - alert: ReplicaMQImpaired
-        expr: max by (job, code) (replicamq_problem{code=~"slow_disk|slow_link|clock_difference|connections_near_limit|logins_waiting|issuer_keys_missing|port_taken|sites_differ|site_unconfirmed|site_too_small"}) > 0
+        expr: max by (job, code) (replicamq_problem{code=~"slow_disk|slow_link|clock_difference|connections_near_limit|logins_waiting|issuer_keys_missing|port_taken|tls_file_unusable|sites_differ|site_unconfirmed|site_too_small"}) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
