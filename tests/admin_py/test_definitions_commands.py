@@ -71,7 +71,8 @@ def test_user_commands_follow_the_users_from_the_files_into_the_store(tmp_path):
     broker = Standalone(tmp_path, f'{KEYS}users_file = "{file}"\n{SHOP}')
     assert users(broker) == {"old": [], "shop": ["orders"]}
     with broker:
-        assert "Copy the file" in run(broker, "user add ann --groups a,b", "two")
+        saved = run(broker, "user add ann --groups a,b", "two")
+        assert "replicamq reload" in saved and "other nodes" not in saved
         run(broker, "definitions adopt")
         before = file.read_text()
         assert "--replace" in run(broker, "user add ann", "three", status=1)

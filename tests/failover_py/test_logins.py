@@ -1,5 +1,6 @@
 """Logins across failovers, crowds and changes of password."""
 
+import json
 import tarfile
 from pathlib import Path
 
@@ -99,8 +100,11 @@ def test_a_rotation_closes_only_the_connections_of_the_retired_password(new_clus
     if source == "definitions":
         definitions(node, "adopt")
 
+    outputs = []
+
     def change(action, stdin=""):
         done = node.command("user", action, "shop", stdin=stdin)
+        outputs.append(done.stdout)
         node.reload()
         return done.returncode
 
@@ -109,7 +113,17 @@ def test_a_rotation_closes_only_the_connections_of_the_retired_password(new_clus
         assert [admits(node, "shop", it) for it in ("old", "new", "third")] == [True, True, False]
         with connect(node, "shop", "new") as after:
             before.send("/queue/orders", "still open")
+            assert "shop has two passwords" in node.command("user", "list").stdout
+            listed = json.loads(node.command("connection", "list", "--json").stdout)
+            (old,) = (one for one in listed if one["uses_previous_password"])
+            assert old["id"] == min(one["id"] for one in listed)
+            assert node.command("connection", "list").stdout.count("previous password") == 1
+            planned = node.command("user", "retire", "shop", "--dry-run").stdout
+            assert "Would close 1 " in planned and old["address"] in planned
+            assert admits(node, "shop", "old")
             assert change("retire") == 0
+            assert source == "file" or ("Closed " in outputs[-1] and old["address"] in outputs[-1])
+            assert "two passwords" not in node.command("user", "list").stdout
             until("the old connection is closed", lambda: before.inbox.gone)
             assert not admits(node, "shop", "old")
             after.send("/queue/orders", "still open")

@@ -14,6 +14,7 @@ mod ldap;
 mod order;
 mod properties;
 mod resume;
+mod rotation;
 #[cfg(feature = "rocksdb")]
 pub(crate) mod sharing;
 mod sources;
@@ -134,6 +135,7 @@ pub(crate) struct Authenticator {
     sources: watch::Sender<(Arc<Sources>, u64)>,
     throttle: Throttle,
     verified: verified::Verified,
+    used_passwords: rotation::UsedPasswords,
     /// Makes the digests of passwords useless outside this process.
     salt: [u8; 32],
     pub(crate) order: order::LoginOrder,
@@ -154,6 +156,7 @@ impl Authenticator {
             throttle: Throttle::new(sources.config.failures_max),
             sources: watch::Sender::new((Arc::new(sources), 0)),
             verified: verified::Verified::new(),
+            used_passwords: rotation::UsedPasswords::default(),
             salt: rand::random(),
             order: order::LoginOrder::new(),
             hashing: hashing::Hashing::new(),
@@ -266,11 +269,11 @@ impl Authenticator {
         let audit = |error: &LoginError| self.audit(error, credentials, subject.as_ref());
         let (principal, evidence) = verified.inspect_err(audit)?;
         self.refuse_disabled(&principal.name, evidence.spellings(), credentials.from)?;
-        Ok(Grant {
+        Ok(self.used_passwords.record(Grant {
             principal: Arc::new(principal),
             generation,
             evidence,
-        })
+        }))
     }
 
     fn audit(&self, error: &LoginError, credentials: &Credentials, subject: Option<&Dn>) {
@@ -497,11 +500,11 @@ impl Authenticator {
                     Err(_) => (*grant.principal).clone(),
                 },
             };
-            Ok(Grant {
+            Ok(self.used_passwords.record(Grant {
                 principal: Arc::new(principal),
                 generation,
                 evidence: grant.evidence.clone(),
-            })
+            }))
         })
     }
 

@@ -15,21 +15,20 @@ use rustix::process::geteuid;
 
 use replicamq_config::comments::{self, Comments};
 use replicamq_config::users::{self, FILE_BYTES_MAX, User};
-use replicamq_config::{self as config, ListedUser, read_text_with_bom};
-use replicamq_tools::definitions::users::{Memberships, Users};
+use replicamq_config::{self as config, ListedPassword, ListedUser, read_text_with_bom};
+use replicamq_tools::definitions::users::{
+    Memberships, Summary, Users, previous_password_connections,
+};
 use replicamq_tools::status::{AskError, NodeArgs};
 use replicamq_tools::terminal;
 
 use crate::hash_password;
 use crate::systemd::accounts::{KEYS_GROUP, group_id};
 
-const AFTER_FILE_EDIT: &str =
-    "Copy the file to the other nodes, and run `replicamq reload` to recheck open connections.";
-
 /// List, add and remove users.
 ///
 /// If the broker has stored definitions, a change goes there and applies to all nodes and open connections. Otherwise
-/// --users-file, or a node's --config, names a file to edit. Copy that file to the other nodes afterward: new connections
+/// --users-file, or a node's --config, names a file to edit. In a cluster, copy that file to the other nodes. New connections
 /// see a change within seconds, and `replicamq reload` applies it to open ones.
 #[derive(Debug, Args)]
 #[command(mut_args = |argument| argument.global(true))]
@@ -94,6 +93,9 @@ enum Action {
         /// The user's name
         #[arg(value_name = "NAME")]
         name: String,
+        /// List those connections, and change nothing
+        #[arg(long)]
+        dry_run: bool,
     },
     /// Remove a user
     Remove {
@@ -121,6 +123,8 @@ enum Source {
     Files {
         users_file: Option<PathBuf>,
         tables: Vec<ListedUser>,
+        /// Whether other nodes need a copy of the file; `None` without a configuration.
+        has_peers: Option<bool>,
     },
 }
 
@@ -163,17 +167,8 @@ pub(crate) async fn user(args: UserArgs) -> anyhow::Result<()> {
             });
             format!("The user {name} has two passwords. {}", outcome.await?)
         }
-        Action::Retire { name } => {
-            let outcome = source.edit_hash(&name, |old| {
-                let (new, _) = old
-                    .split_once(' ')
-                    .with_context(|| format!("the user {name} has only one password"))?;
-                Ok(new.to_owned())
-            });
-            format!(
-                "Retired the previous password of {name}. {}",
-                outcome.await?
-            )
+        Action::Retire { name, dry_run } => {
+            return retire(&source, (&args.node, args.console), &name, dry_run).await;
         }
         Action::Disable { name } => source.set_disabled(&name, true).await?,
         Action::Enable { name } => source.set_disabled(&name, false).await?,
@@ -195,6 +190,60 @@ pub(crate) async fn user(args: UserArgs) -> anyhow::Result<()> {
     terminal::print(&[generated.unwrap_or(done)])
 }
 
+async fn retire(
+    source: &Source,
+    (node, is_console): (&NodeArgs, bool),
+    name: &str,
+    dry_run: bool,
+) -> anyhow::Result<()> {
+    let only_one = || format!("the user {name} has only one password");
+    if dry_run {
+        let users = source.users().await?;
+        let missing = || format!("{} has no user {name}", source.label());
+        let user = users.get(name).with_context(missing)?;
+        ensure!(user.has_previous_password, only_one());
+    }
+    // An edit of a file needs no broker, and closes nothing until the next reload.
+    let is_listed = !is_console && (dry_run || matches!(source, Source::Broker(_)));
+    let mut lines = Vec::new();
+    if is_listed {
+        let found = previous_password_connections(&node.access()?, name).await?;
+        let verb = if dry_run { "Would close" } else { "Closed" };
+        lines.push(format!(
+            "{verb} {} connection(s) with the previous password.",
+            found.len()
+        ));
+        let rows = found
+            .into_iter()
+            .map(|it| vec![it.id.to_string(), it.address, it.protocol, it.client_id]);
+        let rows: Vec<_> = rows.collect();
+        if !rows.is_empty() {
+            let headings = ["ID", "ADDRESS", "PROTOCOL", "CLIENT ID"];
+            lines.extend(terminal::table(&headings, &rows));
+        }
+    }
+    if dry_run {
+        lines.push("Nothing was changed. Logins on the admin port are not listed.".to_owned());
+    } else {
+        let outcome = source.edit_hash(name, |old| {
+            Ok(old.split_once(' ').with_context(only_one)?.0.to_owned())
+        });
+        let outcome = outcome.await?;
+        let done = format!("Retired the previous password of {name}. {outcome}");
+        lines.insert(0, done);
+    }
+    terminal::print(&lines)
+}
+
+fn after_file_edit(has_peers: Option<bool>) -> String {
+    let copy = match has_peers {
+        Some(true) => "Copy the file to the other nodes. ",
+        Some(false) => "",
+        None => "If the broker is a cluster, every node needs this change. ",
+    };
+    format!("{copy}Run `replicamq reload` to recheck open connections.")
+}
+
 impl Source {
     async fn find(args: &UserArgs) -> anyhow::Result<Self> {
         if let Some(path) = &args.users_file {
@@ -203,7 +252,11 @@ impl Source {
                 "a users file has no console users: omit --users-file"
             );
             let (users_file, tables) = (Some(config::expanded(path)?), Vec::new());
-            return Ok(Self::Files { users_file, tables });
+            return Ok(Self::Files {
+                users_file,
+                tables,
+                has_peers: None,
+            });
         }
         let broker = async {
             let users = Box::new(Users::new(args.node.access()?, args.console));
@@ -213,7 +266,9 @@ impl Source {
             let context = "without --users-file or --config, this command needs a running broker";
             return Ok(broker.await.context(context)?.1);
         };
-        let own = config::load_file(file)?.authentication;
+        let own = config::load_file(file)?;
+        let has_peers = Some(own.cluster.is_some() || own.site.is_some() || own.has_standbys());
+        let own = own.authentication;
         let (users_file, tables) = (own.users_file, own.users);
         if args.console {
             return Ok(broker.await?.1);
@@ -240,7 +295,11 @@ impl Source {
                 ));
             }
         }
-        Ok(Self::Files { users_file, tables })
+        Ok(Self::Files {
+            users_file,
+            tables,
+            has_peers,
+        })
     }
 
     fn label(&self) -> String {
@@ -264,19 +323,33 @@ impl Source {
         ))
     }
 
-    async fn users(self) -> anyhow::Result<Memberships> {
+    async fn users(&self) -> anyhow::Result<Memberships> {
         match self {
             Self::Broker(users) => users.list().await,
-            Self::Files { users_file, tables } => {
+            Self::Files {
+                users_file, tables, ..
+            } => {
                 let (_, lines) = users_file
                     .as_deref()
                     .map(|path| read(path, comments::hash_lines))
                     .transpose()?
                     .unwrap_or_default();
                 let mut users = Memberships::new();
-                users.extend(lines.into_values().map(|user| (user.name, user.groups)));
+                let summary = |groups, hash: &str| Summary {
+                    groups,
+                    has_previous_password: hash.contains(' '),
+                };
+                for user in lines.into_values() {
+                    users.insert(user.name, summary(user.groups, &user.hash));
+                }
                 // As in a login, a table overrides a line.
-                users.extend(tables.into_iter().map(|user| (user.name, user.groups)));
+                for user in tables {
+                    let hash = match &user.password {
+                        ListedPassword::Hashed(hash) => hash.reveal(),
+                        ListedPassword::Plain(_) => "",
+                    };
+                    users.insert(user.name.clone(), summary(user.groups.clone(), hash));
+                }
                 Ok(users)
             }
         }
@@ -293,7 +366,11 @@ impl Source {
                 let version = users.edit(name, change).await?;
                 Ok(format!("The definitions are at version {version}."))
             }
-            Self::Files { users_file, tables } => {
+            Self::Files {
+                users_file,
+                tables,
+                has_peers,
+            } => {
                 if tables.iter().any(|user| user.name == name) {
                     terminal::remark(&format!(
                         "warning: the [[user]] table of {name} stays in effect: edit it in the configuration file"
@@ -303,7 +380,7 @@ impl Source {
                     "the configuration does not set users_file: set it, or run `replicamq definitions adopt`",
                 )?;
                 edit(path, name, |old| change(old.map(|user| user.groups)))?;
-                Ok(AFTER_FILE_EDIT.to_owned())
+                Ok(after_file_edit(*has_peers))
             }
         }
     }
@@ -321,6 +398,7 @@ impl Source {
             Self::Files {
                 users_file: Some(path),
                 tables,
+                has_peers,
             } if tables.iter().all(|user| user.name != name) => {
                 edit(path, name, |old| {
                     let old =
@@ -330,7 +408,7 @@ impl Source {
                         ..old
                     }))
                 })?;
-                Ok(AFTER_FILE_EDIT.to_owned())
+                Ok(after_file_edit(*has_peers))
             }
             Self::Files { .. } => anyhow::bail!(
                 "edit the [[user]] table of {name}: password_hash takes the new and the previous hash, separated by a space"
@@ -356,16 +434,21 @@ fn list(users: &Memberships, as_json: bool) -> anyhow::Result<()> {
     if as_json {
         let all: serde_json::Value = users
             .iter()
-            .map(|(name, groups)| serde_json::json!({"name": name, "groups": groups}))
+            .map(|(name, user)| serde_json::json!({"name": name, "groups": user.groups, "has_previous_password": user.has_previous_password}))
             .collect();
         return terminal::print(&[all.to_string()]);
     }
-    let row = |(name, groups): (&String, &BTreeSet<String>)| {
-        let groups: Vec<&str> = groups.iter().map(String::as_str).collect();
+    let row = |(name, user): (&String, &Summary)| {
+        let groups: Vec<&str> = user.groups.iter().map(String::as_str).collect();
         vec![name.clone(), groups.join(",")]
     };
     let rows: Vec<_> = users.iter().map(row).collect();
-    terminal::print(&terminal::table(&["USER", "GROUPS"], &rows))
+    let mut lines = terminal::table(&["USER", "GROUPS"], &rows);
+    let rotating = users.iter().filter(|(_, user)| user.has_previous_password);
+    lines.extend(rotating.map(|(name, _)| {
+        format!("{name} has two passwords: `replicamq user retire {name} --dry-run` shows who uses the previous one.")
+    }));
+    terminal::print(&lines)
 }
 
 /// `change` gets the present user of that name, and returns the new one.

@@ -6,20 +6,44 @@ use anyhow::ensure;
 use replicamq_config::users::User;
 use replicamq_config::{Definitions, ListedPassword};
 use replicamq_proto::admin::v1::{
-    DefinitionEntry, EditDefinitionRequest, GetDefinitionsRequest, ListDefinitionsRequest,
-    ListDefinitionsResponse,
+    ConnectionStatus, DefinitionEntry, EditDefinitionRequest, GetDefinitionsRequest,
+    ListConnectionsRequest, ListDefinitionsRequest, ListDefinitionsResponse,
 };
 use serde::Deserialize;
 use serde_json::json;
 
 use super::update::print_warnings;
-use crate::inspect::Client;
+use crate::inspect::{ALL, Client};
 use crate::status::{Access, AskError, call};
 
 const PAGE_ENTRIES: u32 = 1_000;
 
-/// The groups of each user, by name.
-pub type Memberships = BTreeMap<String, BTreeSet<String>>;
+/// What `user list` shows of a user.
+#[derive(Debug)]
+pub struct Summary {
+    pub groups: BTreeSet<String>,
+    pub has_previous_password: bool,
+}
+
+/// By user name.
+pub type Memberships = BTreeMap<String, Summary>;
+
+/// The user's open connections that have logged in with its previous password.
+pub async fn previous_password_connections(
+    access: &Access,
+    name: &str,
+) -> Result<Vec<ConnectionStatus>, AskError> {
+    let request = ListConnectionsRequest {
+        search: name.to_owned(),
+        offset: 0,
+        limit: ALL,
+    };
+    let mut found = call(access, request, Client::list_connections)
+        .await?
+        .connections;
+    found.retain(|one| one.user == name && one.uses_previous_password);
+    Ok(found)
+}
 
 /// The users or the console users in a broker's definitions.
 #[derive(Debug)]
@@ -49,7 +73,11 @@ impl Users {
             );
             let before = users.len();
             for entry in &page.entries {
-                users.insert(entry.name.clone(), groups(entry)?);
+                let summary = Summary {
+                    groups: groups(entry)?,
+                    has_previous_password: entry.has_previous_password,
+                };
+                users.insert(entry.name.clone(), summary);
             }
             if users.len() == before || users.len() as u64 >= page.total {
                 return Ok(users);

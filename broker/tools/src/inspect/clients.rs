@@ -209,7 +209,11 @@ fn connection_table(connections: &[ConnectionStatus]) -> Vec<String> {
         vec![
             one.id.to_string(),
             or_dash(&one.client_id),
-            or_dash(&one.user),
+            if one.uses_previous_password {
+                format!("{} (previous password)", one.user)
+            } else {
+                or_dash(&one.user)
+            },
             or_dash(&one.address),
             protocol,
             time(one.connected_ms),

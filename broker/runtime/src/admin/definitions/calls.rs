@@ -138,6 +138,9 @@ fn list(
         json: entry.to_json(),
         toml: entry.to_toml(false),
         has_password: entry.password().is_some(),
+        has_previous_password: entry.password().is_some_and(|it| {
+            matches!(it, replicamq_config::ListedPassword::Hashed(hash) if hash.reveal().contains(' '))
+        }),
         position,
     });
     wire::ListDefinitionsResponse {

@@ -28,7 +28,10 @@ impl AdminHandle {
         let sees = self.sees_peer();
         let visit = |it: ConnectionStatus| {
             let is_visible = sees(&it.peer);
+            let principal = it.peer.principal.as_ref();
             let one = wire::ConnectionStatus {
+                uses_previous_password: principal
+                    .is_some_and(|login| self.authenticator().uses_previous_password(login)),
                 is_throttled: throttled.contains(&it.id),
                 unwritten: unwritten.get(&it.id).copied().map_or(0, count),
                 ..connection(it)
@@ -202,6 +205,7 @@ fn connection(status: ConnectionStatus) -> wire::ConnectionStatus {
         quotas: status.quotas,
         transactions: count(status.transactions),
         unwritten: 0,
+        uses_previous_password: false,
         is_bridge: status.peer.kind == ClientKind::Bridge,
     }
 }
