@@ -174,7 +174,9 @@ def test_a_former_primary_that_can_commit_is_reported_and_never_used(failed_over
     pair.first.server.start()
     broker.stop()
     assert group.start().depth("orders") == 2
-    until("it is reported", lambda: f"{pair.first.server.port} also accepts writes" in broker.log())
+    until(
+        "it is reported", lambda: f"{pair.first.server.port} also accepts writes" in problems(broker).get(SEVERAL, "")
+    )
     client = group.client()
     with pair.second.server.stopped():
         is_confirmed = send_async(client)
@@ -202,7 +204,7 @@ def test_a_second_master_on_another_server_is_reported(groups, failed_over):
     pair, group = failed_over
     pair.first.server.start()
     groups.start(pair.first, 1, node="other")
-    until("it is reported", lambda: "another broker holds the lease" in group.log())
+    until("it is reported", lambda: "another broker holds the lease" in problems(group.master()).get(SEVERAL, ""))
 
 
 @pytest.mark.long

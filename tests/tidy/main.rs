@@ -51,6 +51,7 @@ const MAY_DEPEND: &[(&str, &[&str], &[&str])] = &[
     (
         "storage",
         &[
+            "cluster",
             "config",
             "core",
             "log",
@@ -97,7 +98,7 @@ const MAY_DEPEND: &[(&str, &[&str], &[&str])] = &[
             "replicamq",
             "transport",
         ],
-        &["prost", "rand", "tokio"],
+        &["prost", "rand", "rustix", "tokio"],
     ),
     (
         "gateways",

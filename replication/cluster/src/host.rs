@@ -1,4 +1,4 @@
-//! The addresses of a peer or a ZooKeeper server, resolved in the background.
+//! The addresses of a peer, a ZooKeeper server or a database server, resolved in the background.
 //!
 //! Connections use the last known addresses. They never wait for a name server once a name has been
 //! resolved, and a failed lookup never discards an earlier result.
@@ -45,7 +45,7 @@ type Resolution = Option<Result<Vec<SocketAddr>, String>>;
 
 /// A `host:port` and its addresses. Lookups end when the last clone is dropped.
 #[derive(Debug, Clone)]
-pub(crate) struct Host {
+pub struct Host {
     pub(crate) authority: String,
     name: String,
     resolution: watch::Receiver<Resolution>,
@@ -55,7 +55,7 @@ pub(crate) struct Host {
 
 impl Host {
     /// Starts to resolve `host:port` with the system's resolver.
-    pub(crate) fn new(authority: &str, runtime: &Handle) -> Self {
+    pub fn new(authority: &str, runtime: &Handle) -> Self {
         Self::with_lookup(authority, runtime, |authority| async move {
             Ok(tokio::net::lookup_host(authority).await?.collect())
         })
@@ -97,14 +97,14 @@ impl Host {
 
     /// The last known addresses, or why there are none. Also starts another lookup, because a
     /// caller that reconnects may have lost a host that has moved.
-    pub(crate) fn known(&self) -> Result<Vec<SocketAddr>, String> {
+    pub fn known(&self) -> Result<Vec<SocketAddr>, String> {
         self.refresh.notify_one();
         let pending = || Err(format!("no name server answered for {}", self.name));
         self.resolution.borrow().clone().unwrap_or_else(pending)
     }
 
     /// Like [`Host::known`], but waits for the first lookup. Cancelling this does not cancel the lookup.
-    pub(crate) async fn addresses(&self) -> Result<Vec<SocketAddr>, String> {
+    pub async fn addresses(&self) -> Result<Vec<SocketAddr>, String> {
         // Fails only when the runtime shuts down.
         drop(self.resolution.clone().wait_for(Option::is_some).await);
         self.known()
@@ -112,7 +112,7 @@ impl Host {
 
     /// Runs `connect`, and starts it again if a lookup meanwhile finds that the host has moved. The former address of a
     /// replaced pod or machine is silent, so the first attempt would last until its timeout.
-    pub(crate) async fn dial<F: Future>(&self, connect: impl Fn() -> F) -> F::Output {
+    pub async fn dial<F: Future>(&self, connect: impl Fn() -> F) -> F::Output {
         let mut resolution = self.resolution.clone();
         let before = resolution.borrow().clone();
         let Some(Ok(before)) = before else {

@@ -26,6 +26,7 @@ mod token;
 mod version;
 
 pub use convert::Malformed;
+pub use host::Host;
 pub use incoming::accept;
 pub use links::{LinkConfig, LinkEvent, LinkEvents, Links};
 pub use membership::{

@@ -51,6 +51,8 @@ pub(crate) struct Monitor {
     pub(crate) syncs: Arc<Histogram>,
     /// Describes the last time that the SQL database went back in time.
     pub(crate) store_rollback: watch::Sender<Option<String>>,
+    /// Set while several servers of the SQL database accept writes.
+    pub(crate) store_primaries: watch::Sender<Option<String>>,
     /// Refusals by permission rules.
     pub(crate) client_denials: AtomicU64,
     /// Refusals on the admin port.
@@ -77,6 +79,7 @@ impl Monitor {
             commits: Histogram::default(),
             syncs: Arc::default(),
             store_rollback: watch::Sender::default(),
+            store_primaries: watch::Sender::default(),
             client_denials: AtomicU64::new(0),
             admin_denials: AtomicU64::new(0),
             quotas: QuotaCounters::default(),

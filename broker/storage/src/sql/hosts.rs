@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use replicamq_cluster::Host;
 use replicamq_config::{Database, Dialect};
 use replicamq_transport::clock;
-use tokio::net::lookup_host;
+use tokio::runtime::Handle;
 use tokio::time::timeout;
 
 use super::connect::{Login, Server, log_in};
@@ -27,36 +29,6 @@ pub(super) struct Endpoint {
     server: usize,
     /// `None` for a Unix socket.
     address: Option<SocketAddr>,
-}
-
-/// A `host:port` and its last known addresses.
-#[derive(Debug, Clone)]
-struct Host {
-    authority: String,
-    known: Arc<Mutex<Result<Vec<SocketAddr>, String>>>,
-}
-
-impl Host {
-    fn new(authority: String) -> Self {
-        let known = Err(format!("no name server answered for {authority}"));
-        let known = Arc::new(Mutex::new(known));
-        Self { authority, known }
-    }
-
-    fn known(&self) -> Result<Vec<SocketAddr>, String> {
-        let known = self.known.lock().expect("no panic while it is held");
-        known.clone()
-    }
-
-    /// Looks the name up. A failure keeps the earlier addresses.
-    async fn addresses(&self) -> Result<Vec<SocketAddr>, String> {
-        let found = lookup_host(&self.authority).await;
-        let mut known = self.known.lock().expect("no panic while it is held");
-        if found.is_ok() || known.is_err() {
-            *known = found.map(Iterator::collect).map_err(|it| it.to_string());
-        }
-        known.clone()
-    }
 }
 
 /// Clones share what they have learned about the servers.
@@ -133,12 +105,13 @@ impl State {
 }
 
 impl Hosts {
+    /// Starts to resolve the names, and so needs a runtime.
     pub(super) fn new(sql: &replicamq_config::Sql) -> Self {
         let database = sql.database.clone();
         let named = database.servers.iter();
         let names = named
             .filter(|_| database.socket.is_none())
-            .map(|server| Host::new(server.authority()));
+            .map(|server| Host::new(&server.authority(), &Handle::current()));
         Self {
             names: names.collect(),
             database,
@@ -317,13 +290,24 @@ impl Hosts {
         opened
     }
 
+    /// Gives up an address as soon as a lookup finds that the server has moved.
     async fn dial(
         &self,
         endpoint: Endpoint,
         login: Login<'_>,
     ) -> Result<(Connection, Server), SqlError> {
         let server = &self.database.servers[endpoint.server];
-        Box::pin(log_in(&self.database, server, endpoint.address, login)).await
+        let has_begun = AtomicBool::new(false);
+        let open_once = || async {
+            if has_begun.swap(true, Ordering::Relaxed) {
+                return Err(SqlError::unreachable("its address has changed"));
+            }
+            Box::pin(log_in(&self.database, server, endpoint.address, login)).await
+        };
+        match self.names.get(endpoint.server) {
+            Some(name) => name.dial(open_once).await,
+            None => open_once().await,
+        }
     }
 }
 

@@ -110,6 +110,11 @@ impl AdminHandle {
             let remedy = "Confirmed messages may be missing, and acknowledged ones may be delivered again. Replicate the database synchronously. Restart the brokers to clear this report.";
             problems.add(CRITICAL, "store_rolled_back", summary, remedy);
         }
+        let primaries = self.monitor().store_primaries.borrow().clone();
+        if let Some(summary) = primaries.as_deref().map(sentence) {
+            let remedy = "A broker could become a second master there. Stop every database server except the primary, or make them read-only.";
+            problems.add(CRITICAL, "store_several_primaries", summary, remedy);
+        }
         problems.of_elections(&status.recent_elections, clock::unix_ms());
         problems.of_node(status);
         if let Some(totals) = totals {

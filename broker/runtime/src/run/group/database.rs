@@ -58,7 +58,9 @@ pub(super) fn parts(process: &Process) -> Parts {
             Some(_) => CHECKPOINT_TIMEOUT,
             None => CLOSE_TIMEOUT,
         },
-        contender: Contender::new(settings).reporting_to(monitor.store_rollback.clone()),
+        contender: Contender::new(settings)
+            .reporting_to(monitor.store_rollback.clone())
+            .reporting_primaries_to(monitor.store_primaries.clone()),
     };
     let registry = lock.contender.registry();
     (Box::new(lock), Box::new(registry))
