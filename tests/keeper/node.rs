@@ -21,6 +21,7 @@ pub(crate) struct Node {
 pub(crate) fn config(address: &str, node: &str) -> MembershipConfig {
     MembershipConfig {
         voters: None,
+        access: None,
         members: Vec::new(),
         is_empty: true,
         address: address.to_owned(),

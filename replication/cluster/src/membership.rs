@@ -71,6 +71,8 @@ pub struct MembershipConfig {
     pub replicas: usize,
     /// `replicas` is only the size of a new cluster; the size that ZooKeeper records overrides it.
     pub adopts_size: bool,
+    /// It is in the first znode, so that the first master knows whether this node requires logins.
+    pub access: Option<AccessDigest>,
     /// The last voter set in this node's log, which overrides `replicas`.
     pub voters: Option<VoterSet>,
     /// The nodes that must all be empty before this one founds a cluster. Without any, it founds one at once.
@@ -422,7 +424,7 @@ impl Membership {
             durable: Position::default(),
             past: Past::default(),
             disk: DiskUsage::default(),
-            access: None,
+            access: config.access.clone(),
             damage: None,
         });
         let (filled, is_filled) = watch::channel(false);

@@ -63,6 +63,7 @@ impl Process {
         board: &mut Board,
     ) -> anyhow::Result<Joined> {
         let (sender, mut membership_events) = mpsc::channel(MEMBERSHIP_EVENTS_MAX);
+        drop(self.reloads.digest.clone().wait_for(Option::is_some).await);
         let mut config = self.membership_config(cluster, store, recovered);
         let founding = Founding::begin(&mut config, store, recovered)?;
         let token = revealed(self.config.security_token.as_ref());
@@ -210,6 +211,7 @@ impl Process {
             session_timeout: cluster.zk_session_timeout,
             replicas: cluster.replicas as usize,
             adopts_size: cluster.adopts_size,
+            access: self.reloads.digest.borrow().clone(),
             voters: recovered.voter_sets.last().cloned(),
             members: cluster
                 .members
