@@ -6,7 +6,8 @@ from contextlib import contextmanager
 
 import pytest
 
-from support.brokers.nodes import until
+from cluster_handle import binary
+from support.brokers.nodes import Standalone, until
 from support.lacking import not_tested
 from support.networks.traffic import numbered
 
@@ -83,6 +84,25 @@ def test_a_late_mount_keeps_its_store_and_the_covered_one_is_never_served_again(
     with mounted(export, point):
         assert group.contents(QUEUE) == numbered(6)
         broker.stop()
+
+
+def test_a_first_start_waits_for_a_file_system_in_fstab(tmp_path):
+    point, disk, log = tmp_path / "my disk", tmp_path / "disk", tmp_path / "log"
+    point.mkdir(), disk.mkdir()
+    entry = str(point).replace(" ", r"\040")
+    (tmp_path / "fstab").write_text(f"#/dev/old {entry}/data ext4 defaults\n/dev/new\t{entry}/\text4\tnofail\n")
+    node = Standalone(tmp_path)
+    serve = f"exec {binary()} serve --config {node.configuration} --directory '{point}/data' 2>{log}"
+    with subprocess.Popen(
+        ["unshare", "--mount", "sh", "-ec", f"mount --bind {tmp_path}/fstab /etc/fstab; {serve}"]
+    ) as broker:
+        try:
+            until("the broker waits", lambda: log.exists() and "/etc/fstab lists" in log.read_text())
+            assert list(point.iterdir()) == []
+            subprocess.run(["nsenter", f"--target={broker.pid}", "--mount", "mount", "--bind", disk, point], check=True)
+            until("the store is on the disk", (disk / "data/IDENTITY").exists)
+        finally:
+            broker.kill()
 
 
 def test_a_standby_creates_no_store_where_it_has_seen_one_even_after_a_restart(groups, directory):

@@ -95,6 +95,18 @@ impl Mount {
         let recorded = self.recorded();
         let expected = seen.as_ref().or(recorded.as_ref());
         if expected.is_none() {
+            let is_empty = || {
+                Anchor::open(&self.name)
+                    .ok()
+                    .and_then(|it| self.look(&it))
+                    .is_none()
+            };
+            if awaits_mount(&self.name) && is_empty() {
+                return Ok(Found::Missing(format!(
+                    "the storage is missing: /etc/fstab lists a file system for {}, which is not mounted. Mount it, or remove its entry",
+                    self.name.display()
+                )));
+            }
             self.create().map_err(explained)?;
         }
         let anchor = match Anchor::open(&self.name) {
@@ -260,11 +272,30 @@ fn explained(failed: DiskError) -> io::Error {
 fn mount_depth(directory: &Path) -> Option<u64> {
     let directory = fs::canonicalize(directory).ok()?;
     let mounts = fs::read("/proc/self/mountinfo").ok()?;
-    deepest_mount(&String::from_utf8_lossy(&mounts), &directory)
+    deepest_mount(&String::from_utf8_lossy(&mounts), 4, &directory)
 }
 
-fn deepest_mount(mounts: &str, directory: &Path) -> Option<u64> {
-    let points = mounts.lines().filter_map(|line| line.split(' ').nth(4));
+/// Whether `/etc/fstab` names a mount point above `directory`, below the one that it is on now.
+fn awaits_mount(directory: &Path) -> bool {
+    let resolve = |above: &Path| {
+        let existing = fs::canonicalize(above).ok()?;
+        let whole = existing.join(directory.strip_prefix(above).ok()?);
+        Some((existing, whole))
+    };
+    let awaits = || {
+        let (existing, whole) = directory.ancestors().find_map(resolve)?;
+        let table = fs::read("/etc/fstab").ok()?;
+        Some(deepest_mount(&String::from_utf8_lossy(&table), 1, &whole)? > mount_depth(&existing)?)
+    };
+    awaits().unwrap_or(false)
+}
+
+/// `column` is the field of each line that holds the mount point.
+fn deepest_mount(mounts: &str, column: usize, directory: &Path) -> Option<u64> {
+    let lines = mounts
+        .lines()
+        .filter(|line| !line.trim_start().starts_with('#'));
+    let points = lines.filter_map(|line| line.split_ascii_whitespace().nth(column));
     let points = points.map(|point| PathBuf::from(point.replace("\\040", " ")));
     let above = points.filter(|point| directory.starts_with(point));
     above.map(|point| point.components().count() as u64).max()
@@ -278,7 +309,7 @@ mod tests {
     fn the_deepest_mount_above_the_directory_counts() {
         let mounts =
             "1 0 8:1 / / rw\n2 1 0:5 / /mnt/my\\040disk rw\n3 2 0:6 / /mnt/my\\040disk/a/b rw\n";
-        let depth = |directory| deepest_mount(mounts, Path::new(directory));
+        let depth = |directory| deepest_mount(mounts, 4, Path::new(directory));
         assert_eq!(depth("/mnt/my disk/a"), Some(3));
         assert_eq!(depth("/mnt/my disk 2/a"), Some(1));
     }
