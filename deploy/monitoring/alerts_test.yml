@@ -19,6 +19,7 @@ tests:
             exp_annotations:
               summary: "replicamq has no master, so clients are not served."
               description: "Run `replicamq status` on any node for the reason."
+              runbook: "docs/troubleshooting.md#no-master"
 
   - interval: 1m
     input_series:
@@ -33,6 +34,7 @@ tests:
             exp_annotations:
               summary: "a is down or stuck."
               description: "Start or restart the node. If it runs, check the scrape's address and login."
+              runbook: "docs/monitoring.md#health-checks"
 
   - interval: 1m
     input_series:
@@ -47,6 +49,7 @@ tests:
             exp_annotations:
               summary: "a is not in sync."
               description: "Run `replicamq check` on the node for the reason."
+              runbook: "docs/monitoring.md#health-checks"
 
   - interval: 1m
     input_series:
@@ -66,6 +69,7 @@ tests:
             exp_annotations:
               summary: "No standby can take over from a."
               description: "Start the other brokers, and check that all use the same shared_directory, or sql_url and sql_table_prefix."
+              runbook: "docs/stores.md"
 
   - interval: 1m
     input_series:
@@ -82,6 +86,7 @@ tests:
             exp_annotations:
               summary: "One more failure stops replicamq."
               description: "Bring the other nodes back before you stop or restart any node."
+              runbook: "docs/monitoring.md#problems"
 
   - interval: 1m
     input_series:
@@ -96,6 +101,7 @@ tests:
             exp_annotations:
               summary: "b is behind the master."
               description: "Check the replica's disk and its network link to the master."
+              runbook: "docs/troubleshooting.md#a-slow-or-hung-disk"
 
   - interval: 1m
     input_series:
@@ -109,6 +115,7 @@ tests:
             exp_annotations:
               summary: "The database of a has lost committed transactions."
               description: "Confirmed messages may be missing. Replicate the database synchronously, and restart the brokers to clear this alert."
+              runbook: "docs/sql.md#database-failover"
 
   - interval: 1m
     input_series:
@@ -122,6 +129,7 @@ tests:
             exp_annotations:
               summary: "a cannot reach ZooKeeper, so it cannot be elected."
               description: "`replicamq status` on that node has the cause. Check that ZooKeeper runs and has a quorum."
+              runbook: "docs/troubleshooting.md#zookeeper-is-down"
 
   - interval: 1m
     input_series:
@@ -135,6 +143,7 @@ tests:
             exp_annotations:
               summary: "replicamq changes its master often."
               description: "`replicamq status` shows the causes. Check for overloaded machines, slow disks and packet loss."
+              runbook: "docs/monitoring.md#elections"
 
   - interval: 1m
     input_series:
@@ -149,6 +158,7 @@ tests:
             exp_annotations:
               summary: "Less than 15 % of the disk of a is free."
               description: "Consume or purge messages, or enlarge the volume."
+              runbook: "docs/limits.md#disk-space"
 
   - interval: 1m
     input_series:
@@ -162,6 +172,7 @@ tests:
             exp_annotations:
               summary: "a has no space for more messages."
               description: "Consume or purge messages, or free space. Never delete files in the data directory."
+              runbook: "docs/troubleshooting.md#the-disk-is-full"
 
   - interval: 1m
     input_series:
@@ -178,6 +189,7 @@ tests:
             exp_annotations:
               summary: "replicamq uses over 90 % of store_bytes_max."
               description: "Consume or purge messages, or raise the limit."
+              runbook: "docs/limits.md#capacity"
 
   - interval: 1m
     input_series:
@@ -192,19 +204,28 @@ tests:
             exp_annotations:
               summary: "replicamq uses over 90 % of memory_bytes_max."
               description: "Find the slow consumers of non-persistent messages, or raise the limit."
+              runbook: "docs/limits.md#non-persistent-messages"
 
   - interval: 1m
     input_series:
       - {series: 'replicamq_blocked_producers{job="replicamq", instance="a"}', values: 0x9 2x20}
+      - {series: 'replicamq_destination_blocked_producers{job="replicamq", instance="a", kind="queue", destination="orders"}', values: 0x9 2x20}
+      - {series: 'replicamq_blocked_producers{job="replicamq-2", instance="a"}', values: 0x9 2x20}
     alert_rule_test:
       - {alertname: ReplicaMQProducersBlocked, eval_time: 14m}
       - alertname: ReplicaMQProducersBlocked
         eval_time: 16m
         exp_alerts:
-          - exp_labels: {job: replicamq, instance: a, severity: warning}
+          - exp_labels: {job: replicamq, destination: orders, severity: warning}
             exp_annotations:
-              summary: "Flow control blocks producers of replicamq."
+              summary: "Flow control blocks producers of replicamq that send to orders."
               description: "`replicamq status` names the producers and the limit."
+              runbook: "docs/troubleshooting.md#a-queue-or-topic-is-full"
+          - exp_labels: {job: replicamq-2, severity: warning}
+            exp_annotations:
+              summary: "Flow control blocks producers of replicamq-2."
+              description: "`replicamq status` names the producers and the limit."
+              runbook: "docs/troubleshooting.md#a-queue-or-topic-is-full"
 
   - interval: 1m
     input_series:
@@ -226,6 +247,7 @@ tests:
             exp_annotations:
               summary: "Messages wait in orders, which has no consumer."
               description: "Start the consumer, or purge the queue."
+              runbook: "docs/operations.md#why-a-destination-is-not-moving"
 
   - interval: 1m
     input_series:
@@ -241,19 +263,31 @@ tests:
             exp_annotations:
               summary: "A message has waited in orders for over 15 minutes."
               description: "The queue's page in the console says why it is not moving."
+              runbook: "docs/operations.md#why-a-destination-is-not-moving"
 
   - interval: 1m
     input_series:
       - {series: 'replicamq_dead_letters{job="replicamq", instance="a"}', values: 0x9 1x20}
+      - {series: 'replicamq_destination_messages{job="replicamq", instance="a", kind="queue", destination="orders.DLQ"}', values: 0x9 1x20}
+      - {series: 'replicamq_destination_dead_letter_queue{job="replicamq", instance="a", kind="queue", destination="orders.DLQ"}', values: 1x30}
+      - {series: 'replicamq_destination_messages{job="replicamq", instance="a", kind="queue", destination="orders"}', values: 5x30}
+      - {series: 'replicamq_destination_dead_letter_queue{job="replicamq", instance="a", kind="queue", destination="orders"}', values: 0x30}
+      - {series: 'replicamq_dead_letters{job="replicamq-2", instance="a"}', values: 0x9 1x20}
     alert_rule_test:
       - {alertname: ReplicaMQDeadLetters, eval_time: 14m}
       - alertname: ReplicaMQDeadLetters
         eval_time: 16m
         exp_alerts:
-          - exp_labels: {job: replicamq, instance: a, severity: warning}
+          - exp_labels: {job: replicamq, destination: orders.DLQ, severity: warning}
             exp_annotations:
-              summary: "Messages wait in the dead-letter queues of replicamq."
+              summary: "Dead letters wait in orders.DLQ of replicamq."
               description: "The console groups them by cause. Retry or delete them."
+              runbook: "docs/operations.md#dead-letters"
+          - exp_labels: {job: replicamq-2, severity: warning}
+            exp_annotations:
+              summary: "Dead letters wait in a queue without metrics of replicamq-2."
+              description: "The console groups them by cause. Retry or delete them."
+              runbook: "docs/operations.md#dead-letters"
 
   - interval: 1m
     input_series:
@@ -263,10 +297,11 @@ tests:
       - alertname: ReplicaMQFailedLogins
         eval_time: 15m
         exp_alerts:
-          - exp_labels: {job: replicamq, severity: warning}
+          - exp_labels: {job: replicamq, instance: a, severity: warning}
             exp_annotations:
-              summary: "Many logins to replicamq fail."
+              summary: "Many logins to a fail."
               description: "The audit log names the users and their addresses."
+              runbook: "docs/authentication.md#failed-logins"
 
   - interval: 1m
     input_series:
@@ -281,6 +316,7 @@ tests:
             exp_annotations:
               summary: "replicamq discards messages (rejected)."
               description: "The master's log names the destination, and docs/monitoring.md explains the reason."
+              runbook: "docs/monitoring.md#discarded-messages"
 
   # A broker restarts at 20 minutes, and has discarded messages by its first scrape.
   - interval: 1m
@@ -295,6 +331,7 @@ tests:
             exp_annotations:
               summary: "replicamq discards messages (failover)."
               description: "The master's log names the destination, and docs/monitoring.md explains the reason."
+              runbook: "docs/monitoring.md#discarded-messages"
       - {alertname: ReplicaMQMessagesDiscarded, eval_time: 31m}
 
   - interval: 1m
@@ -311,6 +348,7 @@ tests:
             exp_annotations:
               summary: "Commits of a are slow."
               description: "Compare the nodes' fsync times, and check the network between them."
+              runbook: "docs/troubleshooting.md#a-slow-or-hung-disk"
 
   - interval: 1m
     input_series:
@@ -326,6 +364,7 @@ tests:
             exp_annotations:
               summary: "The disk of a syncs slowly."
               description: "Check the disk's health and its other users."
+              runbook: "docs/troubleshooting.md#a-slow-or-hung-disk"
 
   - interval: 1m
     input_series:
@@ -339,7 +378,8 @@ tests:
           - exp_labels: {job: replicamq, instance: a, severity: warning}
             exp_annotations:
               summary: "The node's thread of a is busy 90% of the time."
-              description: "Near 100%, all clients slow down. Find the busiest clients with `replicamq connection list`. docs/limits.md explains the remedies under CPU cores."
+              description: "Near 100%, all clients slow down. Find the busiest clients with `replicamq connection list`."
+              runbook: "docs/limits.md#cpu-cores"
 
   - interval: 1m
     input_series:
@@ -354,6 +394,7 @@ tests:
             exp_annotations:
               summary: "A network connector of replicamq has no bridge."
               description: "`replicamq network list` shows the address and the reason."
+              runbook: "docs/networks.md#problems"
       - {alertname: ReplicaMQForwardingStalled, eval_time: 14m}
       - alertname: ReplicaMQForwardingStalled
         eval_time: 16m
@@ -362,59 +403,70 @@ tests:
             exp_annotations:
               summary: "replicamq cannot forward messages to another broker."
               description: "That broker is disconnected or refuses them. `replicamq network list` shows which."
+              runbook: "docs/networks.md#a-full-or-forbidden-destination"
 
   - interval: 1m
     input_series:
-      - {series: 'replicamq_problem{job="replicamq", instance="a", code="slow_disk"}', values: 1x3 stale}
+      - {series: 'replicamq_node_problem{job="replicamq", instance="a", code="slow_disk", node="b"}', values: 1x3 stale}
       - {series: 'replicamq_problem{job="replicamq", instance="a", code="dead_letters"}', values: 1x9}
+      - {series: 'replicamq_problem{job="replicamq", instance="a", code="sites_differ"}', values: 1x3 stale}
     alert_rule_test:
       - {alertname: ReplicaMQImpaired, eval_time: 5m}
       - alertname: ReplicaMQImpaired
         eval_time: 2m
         exp_alerts:
-          - exp_labels: {job: replicamq, code: slow_disk, severity: warning}
+          - exp_labels: {job: replicamq, code: slow_disk, node: b, severity: warning}
             exp_annotations:
-              summary: "replicamq reports slow_disk."
-              description: "`replicamq status` and the console name the node and the remedy."
+              summary: "b of replicamq reports slow_disk."
+              description: "`replicamq status` and the console show the remedy."
+              runbook: "docs/monitoring.md#problems"
+          - exp_labels: {job: replicamq, code: sites_differ, severity: warning}
+            exp_annotations:
+              summary: "replicamq reports sites_differ."
+              description: "`replicamq status` and the console show the remedy."
+              runbook: "docs/monitoring.md#problems"
 
   - interval: 1m
     input_series:
-      - {series: 'replicamq_problem{job="replicamq", instance="a", code="peer_unreachable"}', values: 1x3 stale}
+      - {series: 'replicamq_node_problem{job="replicamq", instance="a", code="peer_unreachable", node="b"}', values: 1x3 stale}
     alert_rule_test:
       - {alertname: ReplicaMQNodesCannotConnect, eval_time: 5m}
       - alertname: ReplicaMQNodesCannotConnect
         eval_time: 3m
         exp_alerts:
-          - exp_labels: {job: replicamq, severity: warning}
+          - exp_labels: {job: replicamq, node: b, severity: warning}
             exp_annotations:
-              summary: "Nodes of replicamq cannot reach each other, so the next failover may fail."
+              summary: "b of replicamq cannot reach another node, so the next failover may fail."
               description: "`replicamq status` names the nodes, the address and the cause."
+              runbook: "docs/troubleshooting.md#nodes-cannot-reach-each-other"
 
   - interval: 1m
     input_series:
-      - {series: 'replicamq_problem{job="replicamq", instance="a", code="duplicate_node_name"}', values: 1x3 stale}
+      - {series: 'replicamq_node_problem{job="replicamq", instance="a", code="duplicate_node_name", node="b"}', values: 1x3 stale}
     alert_rule_test:
       - {alertname: ReplicaMQDuplicateNodeName, eval_time: 5m}
       - alertname: ReplicaMQDuplicateNodeName
         eval_time: 3m
         exp_alerts:
-          - exp_labels: {job: replicamq, severity: warning}
+          - exp_labels: {job: replicamq, node: b, severity: warning}
             exp_annotations:
-              summary: "A foreign process uses the name of a node of replicamq."
+              summary: "b of replicamq has found a foreign process that uses a node's name."
               description: "`replicamq status` has its address. Check that process's zk_path and security_token."
+              runbook: "docs/troubleshooting.md#another-process-uses-a-nodes-name"
 
   - interval: 1m
     input_series:
-      - {series: 'replicamq_problem{job="replicamq", instance="a", code="slow_zookeeper"}', values: 1x3 stale}
+      - {series: 'replicamq_node_problem{job="replicamq", instance="a", code="slow_zookeeper", node="b"}', values: 1x3 stale}
     alert_rule_test:
       - {alertname: ReplicaMQSlowZooKeeper, eval_time: 5m}
       - alertname: ReplicaMQSlowZooKeeper
         eval_time: 3m
         exp_alerts:
-          - exp_labels: {job: replicamq, severity: warning}
+          - exp_labels: {job: replicamq, node: b, severity: warning}
             exp_annotations:
-              summary: "ZooKeeper is slow, which delays the elections of replicamq."
+              summary: "ZooKeeper is slow for b, which delays the elections of replicamq."
               description: "Check ZooKeeper's disk and load, and the network to it."
+              runbook: "docs/failover.md#a-slow-zookeeper"
 
   - interval: 1m
     input_series:
@@ -428,32 +480,35 @@ tests:
             exp_annotations:
               summary: "replicamq was restored from a backup, and takes no clients until it has more nodes."
               description: "Add the other nodes with `replicamq cluster add`. `replicamq status` shows how many are needed."
+              runbook: "docs/backup.md#restoring"
 
   - interval: 1m
     input_series:
-      - {series: 'replicamq_problem{job="replicamq", instance="a", code="store_damaged"}', values: 1x3 stale}
+      - {series: 'replicamq_node_problem{job="replicamq", instance="a", code="store_damaged", node="b"}', values: 1x3 stale}
     alert_rule_test:
       - {alertname: ReplicaMQStoreDamaged, eval_time: 5m}
       - alertname: ReplicaMQStoreDamaged
         eval_time: 3m
         exp_alerts:
-          - exp_labels: {job: replicamq, severity: warning}
+          - exp_labels: {job: replicamq, node: b, severity: warning}
             exp_annotations:
-              summary: "A node of replicamq has a damaged store."
-              description: "`replicamq status` names it. Keep the other nodes running until it is repaired."
+              summary: "b of replicamq has a damaged store."
+              description: "Keep the other nodes running until it is repaired."
+              runbook: "docs/troubleshooting.md#a-damaged-store"
 
   - interval: 1m
     input_series:
-      - {series: 'replicamq_problem{job="replicamq", instance="a", code="store_repaired"}', values: 1x3 stale}
+      - {series: 'replicamq_node_problem{job="replicamq", instance="a", code="store_repaired", node="b"}', values: 1x3 stale}
     alert_rule_test:
       - {alertname: ReplicaMQStoreRepaired, eval_time: 5m}
       - alertname: ReplicaMQStoreRepaired
         eval_time: 3m
         exp_alerts:
-          - exp_labels: {job: replicamq, severity: warning}
+          - exp_labels: {job: replicamq, node: b, severity: warning}
             exp_annotations:
-              summary: "A node of replicamq has repaired corrupt data in the last 24 hours."
-              description: "`replicamq status` names it. Check its disk."
+              summary: "b of replicamq has repaired corrupt data in the last 24 hours."
+              description: "Check its disk."
+              runbook: "docs/troubleshooting.md#a-damaged-store"
 
   # The certificate has 30 days left, then 10, then none, and is then renewed.
   - interval: 1m
@@ -468,7 +523,8 @@ tests:
           - exp_labels: {job: replicamq, instance: a, certificate: server, severity: warning}
             exp_annotations:
               summary: "The server certificate of a expires within 14 days."
-              description: "Renew it. docs/security.md explains how to replace the files."
+              description: "Renew it."
+              runbook: "docs/securing-a-cluster.md#renew-the-certificates"
       - {alertname: ReplicaMQCertificateExpiryImminent, eval_time: 17m}
       - {alertname: ReplicaMQCertificateExpiryImminent, eval_time: 32m}
       - alertname: ReplicaMQCertificateExpiryImminent
@@ -478,6 +534,7 @@ tests:
             exp_annotations:
               summary: "The server certificate of a has expired, or will within 2 days."
               description: "Renew it, or new TLS connections will fail."
+              runbook: "docs/securing-a-cluster.md#renew-the-certificates"
 
   # A backlog outlasts a failover.
   - interval: 1m
@@ -494,6 +551,7 @@ tests:
             exp_annotations:
               summary: "Over 10,000 messages wait for the subscription invoices."
               description: "Start its consumer, or run `replicamq durable purge` or `replicamq durable delete`."
+              runbook: "docs/operations.md#durable-subscriptions"
 
   # Node a serves a backup and restarts. Node b serves the next one after 27 hours. Another cluster takes none.
   - interval: 1m
@@ -511,6 +569,7 @@ tests:
             exp_annotations:
               summary: "The last backup of replicamq is over 26 hours old."
               description: "Check the job that runs `replicamq backup`."
+              runbook: "docs/backup.md#taking-a-backup"
 
   # Problems count once for a cluster.
   - interval: 1m
@@ -528,6 +587,7 @@ tests:
             exp_annotations:
               summary: "replicamq reports a critical problem."
               description: "`replicamq status` and the console show it with its remedy."
+              runbook: "docs/monitoring.md#problems"
       - {alertname: ReplicaMQLastingProblem, eval_time: 29m}
       - alertname: ReplicaMQLastingProblem
         eval_time: 31m
@@ -536,6 +596,7 @@ tests:
             exp_annotations:
               summary: "replicamq has reported warnings for 30 minutes."
               description: "`replicamq status` and the console show them with their remedies."
+              runbook: "docs/monitoring.md#problems"
 
   - interval: 1m
     input_series:
@@ -550,6 +611,7 @@ tests:
             exp_annotations:
               summary: "The standby site replicamq has no master, so it cannot replicate or be promoted."
               description: "Run `replicamq status` on any of its nodes for the reason."
+              runbook: "docs/troubleshooting.md#no-master"
 
   - interval: 1m
     input_series:
@@ -563,6 +625,7 @@ tests:
             exp_annotations:
               summary: "replicamq has no connection to its other site."
               description: "`replicamq site status` shows the reason. If that site is gone for good, run `replicamq site detach`."
+              runbook: "docs/standby-site.md#monitor"
 
   - interval: 1m
     input_series:
@@ -576,6 +639,7 @@ tests:
             exp_annotations:
               summary: "replicamq reports that the standby site is over 30 seconds behind."
               description: "A forced promotion would lose the changes of that time. Check the link, and the disks of the standby site."
+              runbook: "docs/standby-site.md#monitor"
 
   - interval: 1m
     input_series:
@@ -589,6 +653,7 @@ tests:
             exp_annotations:
               summary: "Replication between replicamq and its other site waits for an operator."
               description: "`replicamq site status` shows the cause. The standby site may hold the only good copy of the data."
+              runbook: "docs/disaster-recovery.md"
 
   - interval: 1m
     input_series:
@@ -602,6 +667,7 @@ tests:
             exp_annotations:
               summary: "The standby site replicamq has no complete copy."
               description: "`replicamq site status` shows the progress of its first snapshot."
+              runbook: "docs/standby-site.md#monitor"
 
   # A standby site is promoted and does not serve. A replica that missed the promotion must not silence the alert.
   - interval: 1m
@@ -619,3 +685,4 @@ tests:
             exp_annotations:
               summary: "replicamq has no master, so clients are not served."
               description: "Run `replicamq status` on any node for the reason."
+              runbook: "docs/troubleshooting.md#no-master"

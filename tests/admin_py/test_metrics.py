@@ -8,8 +8,10 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
+import yaml
 
 from cluster_handle import free_ports
+from support import ROOT
 from support.brokers.nodes import replicamq, until
 from support.clients.stomp import Client
 from support.services.authority import Authority
@@ -62,6 +64,21 @@ def test_every_alert_has_a_passing_test():
     promtool("test", "rules", MONITORING / "alerts_test.yml")
     alerts = set(re.findall(r"alert: (\w+)", (MONITORING / "alerts.yml").read_text()))
     assert alerts == set(re.findall(r"- alertname: (\w+)", (MONITORING / "alerts_test.yml").read_text()))
+
+
+def test_every_alert_names_its_subject_and_links_to_the_manual():
+    [group] = yaml.safe_load((MONITORING / "alerts.yml").read_text())["groups"]
+    rules = {rule["alert"].removeprefix("ReplicaMQ"): rule["annotations"] for rule in group["rules"]}
+    # No single node or queue is the subject of these.
+    about_the_cluster = {"NoMaster", "NoSpareNode", "FrequentElections", "StoreNearLimit", "MemoryNearLimit"}
+    about_the_cluster |= {"MessagesDiscarded", "BridgeDown", "ForwardingStalled", "BackupOverdue", "RestoreIncomplete"}
+    about_the_cluster |= {"CriticalProblem", "LastingProblem", *(name for name in rules if name.startswith("Site"))}
+    for name, annotations in rules.items():
+        subject = "job" if name in about_the_cluster else "instance|node|replica|destination|subscription"
+        assert re.search(rf"\$labels\.({subject})\b", annotations["summary"]), name
+        page, _, anchor = annotations["runbook"].partition("#")
+        headings = re.findall(r"(?m)^#+ (.*)", (ROOT / page).read_text())
+        assert anchor in ["", *(re.sub(r"[^\w -]", "", text.lower()).replace(" ", "-") for text in headings)], name
 
 
 def test_destinations_beyond_the_limit_are_summed_and_temporary_ones_have_no_series(start_broker):

@@ -47,7 +47,8 @@ spec:
   "labels" (dict "severity" "critical")
   "annotations" (dict
     "summary" "Prometheus finds too few broker pods of {{ $labels.job }}."
-    "description" "Check for pending pods, and that Prometheus selects the ServiceMonitor.")) }}
+    "description" "Check for pending pods, and that Prometheus selects the ServiceMonitor."
+    "runbook" "docs/kubernetes.md#install")) }}
 {{- $unknown := $settings.alerts.disabled }}
 ---
 apiVersion: monitoring.coreos.com/v1
