@@ -12,7 +12,7 @@ test-admin-long: SUITE_OPTIONS = --ignore tests/admin_py/test_tokens_kubernetes.
 
 BROKER_SUITES := test-compiled test-first-tier test-jms test-jms-cluster test-jms-long test-jms-sql test-memory test-kubernetes test-upgrade
 BROKER_SUITES += test-containers test-scripts test-manual test-deploy-long test-stores-py test-stores-long test-tokens-long test-soak-long
-BROKER_SUITES += test-jca test-jca-long $(FOLDER_SUITES)
+BROKER_SUITES += test-jca test-jca-long test-systemd $(FOLDER_SUITES)
 test test-ci test-long $(BROKER_SUITES): BIN = $(DEV_BIN)
 # The default depends on the core count, so the suites choose, and together cover both forms on any machine.
 test-stomp test-stomp-long test-stores-py test-jms-sql test-site: export REPLICAMQ_IO_THREADS ?= 0
@@ -210,11 +210,16 @@ test-scripts: build-dev ## scripts, systemd units, and the container cluster whe
 	$(PYTHON) -m pytest tests/benchmarks
 
 .PHONY: test-containers
-test-containers: build-dev ## the image, the Compose files and the .deb under systemd; fails without Docker
+test-containers: build-dev ## the image and the Compose files; fails without Docker
 	docker info >/dev/null
 	deploy/deps first-tier
 	deploy/deps python
-	REPLICAMQ_TEST_ALL=1 $(PYTEST) --long $(wildcard $(patsubst %,tests/deploy_py/test_%.py,image compose* systemd_*))
+	REPLICAMQ_TEST_ALL=1 $(PYTEST) --long $(wildcard $(patsubst %,tests/deploy_py/test_%.py,image compose*))
+
+.PHONY: test-systemd
+test-systemd: build-dev ## the .deb, its upgrade and the installation guide under a real systemd, in an emulated guest (needs root)
+	deploy/deps guest
+	$(PYTEST) --long $(wildcard tests/deploy_py/test_systemd_*.py)
 
 .PHONY: test-manual
 test-manual: build-dev ## the commands and links in the documents
@@ -223,7 +228,7 @@ test-manual: build-dev ## the commands and links in the documents
 .PHONY: test-deploy-long
 test-deploy-long: build-dev ## test-scripts, test-manual and test-lanes with the slow tests, which include the stores in containers
 	deploy/deps mysql
-	$(PYTEST) tests/deploy_py --long --ignore tests/deploy_py/test_released_rust.py
+	$(PYTEST) tests/deploy_py --long --ignore tests/deploy_py/test_released_rust.py --ignore-glob '*/test_systemd_*.py'
 	$(PYTEST) tests/benchmarks --long
 	$(PYTEST) tests/lanes --long
 

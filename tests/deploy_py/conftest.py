@@ -9,6 +9,7 @@ import pytest
 
 from cluster_handle import binary, clean_environment
 from support import ROOT
+from support.services.systemd_machine import build_deb
 
 
 @pytest.fixture(scope="session")
@@ -33,6 +34,11 @@ def replicamq(environment):
         return subprocess.run(command, env=environment | variables, capture_output=True, text=True, timeout=60)
 
     return run
+
+
+@pytest.fixture(scope="session")
+def deb(tmp_path_factory):
+    return build_deb(tmp_path_factory.mktemp("packages"))
 
 
 def tracked(*patterns):

@@ -10,8 +10,8 @@ import pytest
 
 from cluster_handle import binary, free_ports
 from stomp_failover import Deliveries, Producer, connect
-from support.brokers.nodes import WAIT_SECONDS, until
-from support.services.containers import BOOT, IMAGE, docker, require_docker
+from support.brokers.nodes import WAIT_SECONDS
+from support.services.containers import docker, require_docker
 
 # These tests build container images.
 pytestmark = pytest.mark.timeout(3600)
@@ -53,16 +53,6 @@ def machine(packages, *arguments):
         yield lambda script, check=True: docker("exec", container, "bash", "-ec", script, check=check).strip()
     finally:
         docker("kill", container, check=False)
-
-
-@contextmanager
-def systemd_machine(packages):
-    """Runs systemd, and ZooKeeper on 127.0.0.1."""
-    docker("build", "-q", "-t", IMAGE, ROOT / "tests/support/services/systemd")
-    with machine(packages, "--network=none", "--cap-add=SYS_PTRACE", *BOOT, IMAGE) as run:
-        until("systemd runs", lambda: run("systemctl is-system-running", check=False) in ("running", "degraded"))
-        run("mount --make-rshared /")
-        yield run
 
 
 def test_the_checksums_match_and_the_tarball_is_reproducible(packages):
@@ -146,38 +136,3 @@ def test_man_and_the_shells_find_their_files(packages):
             run(f"test -s {site}/searchindex*.js")
             for shell, command in completions.items():
                 assert expected[shell] in run(command), shell
-
-
-@pytest.mark.usefixtures("base_image")
-def test_systemd_runs_the_standalone_broker_until_the_package_is_removed(packages):
-    show = "systemctl show --value replicamq@standalone -p "
-    ready = f"replicamq check ready --wait 1m {CONFIG}"
-    with systemd_machine(packages) as run:
-        run(INSTALL.format(1))
-        assert run(show + "ActiveState") == "inactive"
-        run(f"systemctl enable --now replicamq@standalone; {ready}; replicamq send /queue/q kept")
-        pid = run(show + "MainPID")
-        run(INSTALL.format(2))
-        assert run(show + "MainPID") == pid != "0"
-        run("touch /etc/replicamq/mine.toml; apt-get purge -y replicamq")
-        assert run(show + "MainPID") == "0"
-        assert run("ls /etc/replicamq; find /etc/systemd -name 'replicamq*'").split() == ["mine.toml", "token"]
-        run(INSTALL.format(2))
-        run(f"systemctl start replicamq@standalone; {ready}")
-        assert run("replicamq receive /queue/q --count 1") == "kept"
-
-
-@pytest.mark.usefixtures("base_image")
-def test_systemd_runs_the_nodes_of_cluster_init(packages):
-    with systemd_machine(packages) as run:
-        run(INSTALL.format(1))
-        run("umask 077; replicamq cluster init 127.0.0.1 127.0.0.1 127.0.0.1 --zk-address 127.0.0.1")
-        for number in (1, 2, 3):
-            run(f"umask 077; cp --preserve=mode replicamq-cluster/broker-{number}/* /etc/replicamq/")
-        run("timeout 120 systemctl enable --now replicamq@broker-{1,2,3}")
-        for number in (1, 2, 3):
-            run(f"replicamq check ready --wait 1m --config /etc/replicamq/broker-{number}.toml")
-        run("systemctl reload replicamq@broker-1")
-        until("it reloads", lambda: "reloaded the configuration" in run("journalctl -u replicamq@broker-1"))
-        run("echo 'stmop = 1' >>/etc/replicamq/broker-2.toml; ! systemctl reload replicamq@broker-2")
-        assert run("replicamq status --config /etc/replicamq/broker-1.toml").count(" required") == 3

@@ -91,7 +91,7 @@ def long_plan(seed: int) -> list[Suite]:
     seeded = f"SEED={seed}"
     clients = ("stomp-long", "jms-long", "jms-sql", "jms-py-long", "memory", "protocols-long", "jca-long")
     features = ("admin-long", "network-long", "site-long", "migration-long")
-    last = ("stores-long", "deploy-long", "soak-long", "kubernetes")
+    last = ("stores-long", "deploy-long", "systemd", "soak-long", "kubernetes")
     suites = [
         BUILD_TESTS,
         *(target(name, variables=seeded) for name in ("test-xml-long", "test-tokens-long")),

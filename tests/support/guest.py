@@ -28,22 +28,29 @@ STATUS = "\nexit status "
 class Guest:
     """Boots when it is entered. `files` maps names below `FILES` to files of the host. `ports` are forwarded."""
 
-    def __init__(self, folder: Path, files: Mapping[str, Path], ports: Iterable[int] = ()) -> None:
+    def __init__(
+        self, folder: Path, files: Mapping[str, Path], ports: Iterable[int] = (), mebibytes: int = 2048
+    ) -> None:
         if not (IMAGE / "recipe").exists():
             not_tested("the guest's image is missing: run make deps DEPS=guest")
-        self.folder, self.files = folder, files
+        self.folder, self.files, self.mebibytes = folder, files, mebibytes
         inside = [SHELL_PORT, *ports]
         self.ports = dict(zip(inside, free_ports(len(inside)), strict=True))
 
     def __enter__(self) -> Self:
         forwards = "".join(f",hostfwd=tcp:127.0.0.1:{outer}-:{inner}" for inner, outer in self.ports.items())
         disk = self.make_disk()
-        command: list[str | Path] = [IMAGE / "qemu", "-accel", "tcg", "-cpu", "max", "-smp", "2", "-m", "2048"]
+        # With a later model, Linux copies and clears memory with an instruction that is emulated byte by byte.
+        # With a later model, Linux copies and clears memory with an instruction that is emulated byte by byte.
+        command: list[str | Path] = [IMAGE / "qemu", "-accel", "tcg", "-cpu", "Westmere"]
+        command += ["-smp", "2", "-m", str(self.mebibytes)]
         command += ["-nodefaults", "-display", "none", "-no-reboot", "-serial", f"file:{self.folder}/console.log"]
         command += ["-kernel", IMAGE / "kernel", "-initrd", IMAGE / "initrd"]
-        command += ["-append", "root=/dev/vda rw console=ttyS0 quiet"]
+        command += ["-append", "root=/dev/vda rw console=ttyS0 quiet mitigations=off init_on_alloc=0"]
         command += ["-drive", f"file={IMAGE}/disk,format=raw,if=virtio,snapshot=on"]
         command += ["-drive", f"file={disk},format=raw,if=virtio,readonly=on"]
+        # The unchanged image, for containers.
+        command += ["-drive", f"file={IMAGE}/disk,format=raw,if=virtio,readonly=on"]
         command += ["-netdev", f"user,id=host,restrict=on{forwards}", "-device", "virtio-net-pci,netdev=host,romfile="]
         self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL)
         try:

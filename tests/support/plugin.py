@@ -46,6 +46,8 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
     home = tempfile.TemporaryDirectory(prefix="replicamq-home-")
     item.config.add_cleanup(home.cleanup)
     os.environ["XDG_DATA_HOME"] = home.name
+    # `cluster init` saves a context there.
+    os.environ["XDG_CONFIG_HOME"] = home.name
 
 
 def forbid_skip(report: pytest.TestReport | pytest.CollectReport) -> None:

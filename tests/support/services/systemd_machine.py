@@ -1,38 +1,46 @@
-"""A container that boots systemd and has the .deb installed."""
+"""The emulated guest, with its real systemd, as a machine that has the .deb."""
 
 import json
 import os
+import shlex
 import subprocess
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from cluster_handle import binary, until_answer
+from cluster_handle import binary, until
 from support import ROOT
-from support.brokers.nodes import until
-from support.services.containers import BOOT, docker, require_docker
+from support.guest import FILES, WAIT_SECONDS, Guest
 
-# Debian 12 has systemd 252, and Debian 13 has 257.
-SUITES = ("bookworm", "trixie")
-DRILL = ["replicamq", "drill", "kill-master", "--rounds", "2", "--target", "systemd"]
+DRILL = ["replicamq", "drill", "kill-master", "--rounds", "2", "--target", "systemd", "--timeout", "3m"]
+INSTALL = f"dpkg --force-unsafe-io -i {FILES}/replicamq.deb"
 
 
-def build_deb(folder: Path) -> Path:
+def build_deb(folder: Path, program: Path | None = None, checkout: Path = ROOT) -> Path:
     variables = os.environ | {"DPKG_DEB_COMPRESSOR_TYPE": "none"}
-    subprocess.run([ROOT / "deploy/package/build", binary(), folder], env=variables, check=True)
+    subprocess.run([checkout / "deploy/package/build", program or binary(), folder], env=variables, check=True)
     return next(folder.glob("*.deb"))
 
 
 class Machine:
-    def __init__(self, container: str) -> None:
-        self.container = container
+    def __init__(self, guest: Guest) -> None:
+        self.guest = guest
 
-    def run(self, *command: object, check: bool = True) -> str:
-        return str(docker("exec", self.container, *command, check=check))
+    def run(self, *command: object) -> str:
+        return self.guest.run(shlex.join(map(str, command)))
 
     def shell(self, script: str) -> str:
-        return self.run("bash", "-ec", script).strip()
+        return self.guest.run(script).strip()
+
+    def refusal(self, command: str) -> str:
+        """The output of a command that must fail."""
+        status, output = self.guest.attempt(command)
+        assert status != 0, f"{command}\n{output}"
+        return output
+
+    def write(self, path: str, text: str) -> None:
+        self.shell(f"printf %s {shlex.quote(text)} | install -D -m 0644 /dev/stdin {path}")
 
     def show(self, node: str, name: str) -> str:
         return self.run("systemctl", "show", "--value", "-p", name, f"replicamq@{node}").strip()
@@ -40,33 +48,25 @@ class Machine:
     def status(self) -> dict[str, Any]:
         """Empty if no node answers."""
         for number in (1, 2, 3):
-            options = [f"--config=/etc/replicamq/broker-{number}.toml", "--security-token-file=/etc/replicamq/token"]
-            if answer := self.run("replicamq", "status", "--json", *options, check=False):
+            options = f"--config=/etc/replicamq/broker-{number}.toml --security-token-file=/etc/replicamq/token"
+            failed, answer = self.guest.attempt(f"replicamq status --json {options} 2>/dev/null")
+            if not failed:
                 return dict(json.loads(answer))
         return {}
 
     def until(self, what: str, condition: Callable[[dict[str, Any]], object]) -> dict[str, Any]:
+        def matching() -> dict[str, Any]:
+            status = self.status()
+            return status if status and condition(status) else {}
+
         try:
-            return until_answer(what, self.status, condition)
+            return dict(until(what, matching, WAIT_SECONDS, pause=1))
         except AssertionError as error:
             error.add_note(self.run("journalctl", "--no-pager", "-n", "40"))
             raise
 
 
 @contextmanager
-def installed(folder: Path, image: str, suite: str, dockerfile: str = "Dockerfile") -> Iterator[Machine]:
-    require_docker()
-    context = ROOT / "tests/support/services/systemd"
-    subprocess.run([ROOT / "deploy/docker/base-image", suite], check=True, capture_output=True)
-    docker("build", "-q", "-t", image, f"--build-arg=SUITE={suite}", "-f", context / dockerfile, context)
-    machine = Machine(docker("run", "--detach", "--rm", *BOOT, image).strip())
-    try:
-        state = ["systemctl", "is-system-running"]
-        until("systemd has booted", lambda: machine.run(*state, check=False).strip() in ("running", "degraded"))
-        # The unit's credentials are mounted through this.
-        machine.run("mount", "--make-rshared", "/")
-        docker("cp", build_deb(folder), f"{machine.container}:/replicamq.deb")
-        machine.run("apt-get", "install", "-y", "/replicamq.deb")
-        yield machine
-    finally:
-        docker("kill", machine.container, check=False)
+def booted(folder: Path, files: Mapping[str, Path]) -> Iterator[Machine]:
+    with Guest(folder, files, mebibytes=8192) as guest:
+        yield Machine(guest)
