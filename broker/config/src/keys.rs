@@ -450,7 +450,7 @@ keys! {
         log_retention_bytes: Bytes, "REPLICAMQ_LOG_RETENTION_BYTES", "BYTES", Restart, Kept, NoDigest;
         /// Time, at least 1m, for which a replication log segment is kept after the next one is started, even if log_retention_bytes is not reached [default: 7d]
         log_retention_age: Interval, "REPLICAMQ_LOG_RETENTION_AGE", "TIME", Restart, Kept, NoDigest;
-        /// Maximum bytes per second for sending a snapshot to another node, at least 64KiB, to limit the impact on clients; 0 means no limit [default: 64MiB]
+        /// Maximum bytes per second for sending a snapshot to another node, at least 64KiB, to limit the impact on clients; it is exceeded while their writes would outrun the snapshot; 0 means no limit [default: 64MiB]
         snapshot_rate: Bytes, "REPLICAMQ_SNAPSHOT_RATE", "BYTES", Restart, Kept, NoDigest;
         /// Maximum bytes per second read by the hourly scrub, which checks all stored data for corruption; 0 disables scrubbing [default: 4MiB]
         scrub_rate: Bytes, "REPLICAMQ_SCRUB_RATE", "BYTES", Restart, Kept, NoDigest;

@@ -100,6 +100,7 @@ struct Page {
 
 /// One node of the cluster.
 #[derive(Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
 pub struct Node {
     config: Config,
     quorum: Quorum,

@@ -47,16 +47,15 @@ pub struct ReloadArgs {
 pub async fn reload(args: ReloadArgs) -> anyhow::Result<()> {
     let (local, dry_run) = (args.local, args.dry_run);
     let request = ReloadRequest { local, dry_run };
-    let response = match args.pid {
-        Some(pid) => verdict::request(pid).await?,
-        None => {
-            let access = if local {
-                args.node.single_access()
-            } else {
-                args.node.access()
-            };
-            call_within(&access?, request, TIMEOUT, Client::reload).await?
-        }
+    let response = if let Some(pid) = args.pid {
+        verdict::request(pid).await?
+    } else {
+        let access = if local {
+            args.node.single_access()
+        } else {
+            args.node.access()
+        };
+        call_within(&access?, request, TIMEOUT, Client::reload).await?
     };
     let lines = if args.json {
         vec![serde_json::to_string(&response)?]

@@ -58,7 +58,7 @@ pub use install::{
 };
 pub use look::{Seen, look};
 pub use options::{COMMANDS_MAX, Options, Scrub, SyncMode, SyncObserver};
-pub use privacy::{SUBDIRECTORY_MODE, create_private};
+pub use privacy::{SUBDIRECTORY_MODE, create_private, is_dedicated};
 pub use readable::copy_readable;
 pub use replicamq_log::{BATCH_BYTES_MAX, DiskError, Fill, LogError};
 pub use restore::Restore;

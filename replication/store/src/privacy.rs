@@ -17,6 +17,9 @@ const STICKY: u32 = 0o1000;
 /// The mode of a directory inside a data directory, before the umask.
 pub const SUBDIRECTORY_MODE: u32 = 0o770;
 
+/// Subdirectories with messages, beside the generations. The last is that of the SQL store.
+const OWN: [&str; 5] = [ASIDE, OUTGOING, STAGING, TENURE, "journal"];
+
 /// Subdirectories without messages: the brokers that share the directory, and the file system's own.
 const NEUTRAL: [&str; 2] = ["group", "lost+found"];
 
@@ -37,10 +40,8 @@ pub(crate) fn create_subdirectory(path: &Path) -> io::Result<()> {
         .create(path)
 }
 
-/// Closes an existing data directory to other users, if this user owns it.
-///
-/// A directory that also serves other purposes, such as `/tmp`, keeps its mode, and the store's subdirectories are closed instead.
-pub(crate) fn restrict(path: &Path, is_shared: bool) -> io::Result<()> {
+/// The store's subdirectories, and whether the directory serves no other purpose.
+fn survey(path: &Path) -> io::Result<(Vec<PathBuf>, bool)> {
     let mut own: Vec<PathBuf> = Vec::new();
     let mut is_dedicated = fs::metadata(path)?.mode() & STICKY == 0;
     for entry in fs::read_dir(path)? {
@@ -50,12 +51,25 @@ pub(crate) fn restrict(path: &Path, is_shared: bool) -> io::Result<()> {
         }
         let name = entry.file_name();
         let name = name.to_string_lossy();
-        if name.starts_with(GENERATION) || [ASIDE, OUTGOING, STAGING, TENURE].contains(&&*name) {
+        if name.starts_with(GENERATION) || OWN.contains(&&*name) {
             own.push(entry.path());
         } else {
             is_dedicated &= NEUTRAL.contains(&&*name);
         }
     }
+    Ok((own, is_dedicated))
+}
+
+/// Whether a data directory has no subdirectories of other programs, and is not open to all like `/tmp`.
+pub fn is_dedicated(path: &Path) -> io::Result<bool> {
+    survey(path).map(|(_, is_dedicated)| is_dedicated)
+}
+
+/// Closes an existing data directory to other users, if this user owns it.
+///
+/// A directory that also serves other purposes, such as `/tmp`, keeps its mode, and the store's subdirectories are closed instead.
+pub(crate) fn restrict(path: &Path, is_shared: bool) -> io::Result<()> {
+    let (own, is_dedicated) = survey(path)?;
     let closed = if is_shared { OTHERS } else { GROUP | OTHERS };
     // A mode that already excludes others was chosen on purpose, for example to admit a group.
     let close = |mode| {

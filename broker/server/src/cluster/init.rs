@@ -209,18 +209,7 @@ pub(super) fn init(args: &InitArgs) -> anyhow::Result<()> {
     .write()?;
     plan.inputs.save(output)?;
 
-    if !plan.common.has_definitions() && has_new_nodes {
-        terminal::remark(
-            "The new nodes have no users, permission rules or policies. Copy those of the cluster to them before `replicamq cluster add`.",
-        );
-    }
-    let count = plan.inputs.nodes.len();
-    if count.is_multiple_of(2) {
-        terminal::remark(&format!(
-            "warning: {count} nodes tolerate no more failures than {}: use an odd number",
-            count - 1
-        ));
-    }
+    warn(plan, has_new_nodes);
     let mut lines = summary::archives(&plan.inputs, &changed, output);
     lines.extend(
         earlier
@@ -233,6 +222,21 @@ pub(super) fn init(args: &InitArgs) -> anyhow::Result<()> {
         Err(error) => terminal::remark(&format!("warning: no context was saved: {error:#}")),
     }
     print(&lines)
+}
+
+fn warn(plan: &Plan, has_new_nodes: bool) {
+    if !plan.common.has_definitions() && has_new_nodes {
+        terminal::remark(
+            "The new nodes have no users, permission rules or policies. Copy those of the cluster to them before `replicamq cluster add`.",
+        );
+    }
+    let count = plan.inputs.nodes.len();
+    if count.is_multiple_of(2) {
+        terminal::remark(&format!(
+            "warning: {count} nodes tolerate no more failures than {}: use an odd number",
+            count - 1
+        ));
+    }
 }
 
 /// Creates a private output directory, and waits for other runs in it.

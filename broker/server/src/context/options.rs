@@ -267,6 +267,19 @@ fn sources(command: &Command, matches: &ArgMatches) -> BTreeMap<String, Option<V
     command.get_arguments().filter_map(source).collect()
 }
 
+/// The options and the name of the context that the flag, the variable or the default selects.
+fn selected(matches: &ArgMatches, is_explicit: bool) -> anyhow::Result<Option<(Options, String)>> {
+    let name = match matches
+        .get_one::<String>("context")
+        .filter(|name| is_explicit || !name.is_empty())
+    {
+        Some(name) => Ok(Some(name.clone())),
+        None => Store::of_user().map_or(Ok(None), |store| store.default_name()),
+    };
+    let load = |name: String| anyhow::Ok((Store::of_user()?.load(&name)?, name));
+    name?.map(load).transpose()
+}
+
 /// Gives the subcommand that `matches` selects the options of its context as defaults.
 pub(crate) fn with_context(mut command: Command, matches: &ArgMatches) -> anyhow::Result<Command> {
     // A command such as `user` declares the options for all its subcommands.
@@ -299,15 +312,7 @@ pub(crate) fn with_context(mut command: Command, matches: &ArgMatches) -> anyhow
     let has_variable =
         uses_zookeeper && ZK_VARIABLES.iter().any(|it| std::env::var_os(it).is_some());
     let has_address = ADDRESSES.iter().any(is_given) || has_variable && !is_explicit;
-    let name = match matches
-        .get_one::<String>("context")
-        .filter(|name| is_explicit || !name.is_empty())
-    {
-        Some(name) => Ok(Some(name.clone())),
-        None => Store::of_user().map_or(Ok(None), |store| store.default_name()),
-    };
-    let load = |name: String| anyhow::Ok((Store::of_user()?.load(&name)?, name));
-    let found = name.and_then(|name| name.map(load).transpose());
+    let found = selected(matches, is_explicit);
     let found = if has_address && !is_explicit {
         // The saved credentials are not meant for another address.
         found

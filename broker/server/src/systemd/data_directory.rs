@@ -303,7 +303,8 @@ impl Step<'_> {
         let is_empty = fs::read_dir(&directory)?
             .flatten()
             .all(|it| it.file_name() == "lost+found");
-        let is_own = is_empty || holds_store(&directory)? && is_dedicated(&directory)?;
+        let is_own =
+            is_empty || holds_store(&directory)? && replicamq_store::is_dedicated(&directory)?;
         // The group of a directory that the account already has may be the operator's choice.
         let group = (directory.metadata()?.uid() != user).then(|| groups[0]);
         if is_own {
@@ -351,24 +352,6 @@ fn holds_store(directory: &Path) -> anyhow::Result<bool> {
     Ok(entries
         .flatten()
         .any(|entry| is_part(&entry.file_name().to_string_lossy())))
-}
-
-fn is_dedicated(directory: &Path) -> anyhow::Result<bool> {
-    let own = [
-        "damaged",
-        "outgoing",
-        "staging",
-        "tenure",
-        "journal",
-        "lost+found",
-    ];
-    let mut subdirectories = fs::read_dir(directory)?
-        .flatten()
-        .filter(|it| it.path().is_dir());
-    Ok(subdirectories.all(|it| {
-        let name = it.file_name().to_string_lossy().into_owned();
-        own.contains(&name.as_str()) || name.starts_with("generation-")
-    }))
 }
 
 fn quoted_for_shell(path: &Path) -> String {

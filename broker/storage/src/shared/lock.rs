@@ -34,7 +34,7 @@ pub struct MasterLock {
     locked: LockedFile,
     process: String,
     /// The paths of both lock files under the directory's name, so that a check also notices a changed mount.
-    master_lock: PathBuf,
+    named_path: PathBuf,
     store_lock: PathBuf,
     store_lock_id: OnceLock<FileId>,
     /// The first failed check revokes it. A lock that was lost stays lost, even if its file comes back.
@@ -92,7 +92,7 @@ impl MasterLock {
         Ok(Some(Self {
             locked,
             process: process.to_owned(),
-            master_lock: anchor.name().join(GROUP).join(MASTER_LOCK),
+            named_path: anchor.name().join(GROUP).join(MASTER_LOCK),
             store_lock: anchor.name().join(STORE_LOCK),
             store_lock_id: OnceLock::new(),
             anchor: anchor.clone(),
@@ -112,7 +112,7 @@ impl MasterLock {
             return Err(reason.to_owned());
         }
         let store_lock = self.store_lock_id.get();
-        verify(&self.master_lock, self.locked.id)
+        verify(&self.named_path, self.locked.id)
             .and_then(|()| store_lock.map_or(Ok(()), |id| verify(&self.store_lock, *id)))
             .map_err(|reason| self.lose(reason))
     }
@@ -123,7 +123,7 @@ impl MasterLock {
         let file = &self.locked.file;
         let written = file.write_all_at(format!("{} {stamp}", self.process).as_bytes(), 0);
         written.and_then(|()| file.sync_data()).map_err(|error| {
-            let path = self.master_lock.display();
+            let path = self.named_path.display();
             self.lose(format!("cannot write the lock file {path}: {error}"))
         })?;
         self.verify()
@@ -173,9 +173,9 @@ mod tests {
         let lock = MasterLock::try_take(&Anchor::open(directory.path()).unwrap(), "a");
         let lock = lock.unwrap().unwrap();
         let aside = directory.path().join("aside");
-        fs::rename(&lock.master_lock, &aside).unwrap();
+        fs::rename(&lock.named_path, &aside).unwrap();
         assert!(lock.verify().unwrap_err().ends_with("was removed"));
-        fs::rename(&aside, &lock.master_lock).unwrap();
+        fs::rename(&aside, &lock.named_path).unwrap();
         assert!(lock.renew(1).unwrap_err().ends_with("was removed"));
     }
 }

@@ -88,7 +88,7 @@ impl FileCheck {
         if let Some(zookeeper) = cluster.map(|it| &it.zk_security) {
             connect(&zookeeper.ca, &zookeeper.identity, KeyStores::default());
         }
-        for it in config.network.iter() {
+        for it in &config.network {
             connect(&it.tls_ca, &it.tls_identity, it.tls_stores.clone());
         }
         if let Some(tls) = config.sql.as_ref().map(|it| it.database.tls.clone()) {

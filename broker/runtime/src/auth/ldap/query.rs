@@ -7,7 +7,7 @@ use ldap3::{DerefAliases, Ldap as Connection, Scope, SearchEntry, SearchOptions,
 use super::reply::page_cookie;
 
 const SIZE_LIMIT_EXCEEDED: u32 = 4;
-/// OpenLDAP's default size limit. Active Directory's pages may have 1,000 entries.
+/// The default size limit of `slapd`. Active Directory's pages may have 1,000 entries.
 const PAGE_ENTRIES_MAX: usize = 500;
 
 #[derive(Clone, Copy)]
@@ -80,7 +80,7 @@ impl Query<'_> {
 
     /// All values of one of the attributes that this query requested for `entry`.
     ///
-    /// Active Directory returns a long list in ranges, and OpenLDAP returns `userid` under the name `uid`.
+    /// Active Directory returns a long list in ranges, and `slapd` returns `userid` under the name `uid`.
     pub(super) async fn values(
         self,
         ldap: &mut Connection,

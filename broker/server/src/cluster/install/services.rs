@@ -43,6 +43,7 @@ struct Node<'a> {
     needs_restart: bool,
 }
 
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
 pub(super) struct Services<'a> {
     archive: &'a Archive,
     /// The files have the paths of the units, and the services have accounts of their own.
@@ -191,7 +192,7 @@ impl<'a> Services<'a> {
                 print(&[format!("Stopped {ZOOKEEPER_UNIT}.")])?;
             }
             None if self.had_zookeeper => {
-                print(&["Stop this host's ZooKeeper server.".to_owned()])?
+                print(&["Stop this host's ZooKeeper server.".to_owned()])?;
             }
             None => {}
         }
