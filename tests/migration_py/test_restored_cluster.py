@@ -79,7 +79,9 @@ def test_a_restored_node_waits_for_a_second_copy_and_only_once(cluster: Resizabl
 def test_the_wait_of_five_nodes_survives_a_failover(cluster: Resizable, backup: Path) -> None:
     def add(name: str) -> None:
         """As the manual does it: the node starts first, and waits because it is listed."""
-        cluster.nodes[name].configure(cluster.zookeeper, None, keys='members = "n1,n2,n3,n4,n5"\n').start(ready=b"cluster add")
+        cluster.nodes[name].configure(cluster.zookeeper, None, keys='members = "n1,n2,n3,n4,n5"\n').start(
+            ready=b"cluster add"
+        )
         cluster.command("add", name)
 
     founder = restore(cluster, backup, 5)
