@@ -164,7 +164,8 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// A unit cannot depend on a path from its configuration, so a transient unit does.
+    /// A unit cannot depend on a path from its configuration, so a transient unit does. The result of its start job counts,
+    /// because `--wait` reports success for a unit whose dependency has failed.
     fn wait_for_mounts(&self, path: &Path) -> anyhow::Result<()> {
         if self.is_dry_run
             || path == Path::new(DEFAULT_PARENT).join(self.instance) && self.resolved(path) == path
@@ -179,7 +180,13 @@ impl Step<'_> {
         );
         let waited = run(
             "systemd-run",
-            &["--quiet", "--wait", "--collect", &property, "true"],
+            &[
+                "--quiet",
+                "--service-type=oneshot",
+                "--collect",
+                &property,
+                "true",
+            ],
         );
         waited
             .map(drop)
