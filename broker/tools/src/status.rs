@@ -85,7 +85,7 @@ pub struct ContextArg {
 /// Which node to ask.
 #[derive(Debug, Clone, Args)]
 pub struct NodeArgs {
-    /// The admin address of any node, with https:// in front if it uses TLS; of several, one that is ready is used
+    /// Admin addresses of any nodes, with https:// in front if they use TLS
     #[arg(
         long,
         env = "REPLICAMQ_NODE_ADMIN",

@@ -170,6 +170,8 @@ fn lose_accepted(harness: &mut Harness, reason: DiscardReason) {
             harness.subscribe_with(client, 1, TOPIC, |one| one.durable = Some("d".to_owned()));
             send_twice(harness, &with_header(message(TOPIC, "x"), "to", "other"));
         }
+        DiscardReason::Lost => super::salvage::lose_two_messages(harness),
+        DiscardReason::BodyLost => super::salvage::lose_two_bodies(harness),
         _ => panic!("no scenario loses a message for {reason:?}"),
     }
 }

@@ -99,6 +99,21 @@ impl Harness {
     }
 }
 
+pub(super) fn lose_two_messages(harness: &mut Harness) {
+    harness.send_numbers("/queue/q", 4);
+    let lost = [1, 2].map(|sequence| Log::Queue(0).key(sequence));
+    harness.lose(|key| lost.iter().any(|it| it == key));
+    harness.recount(SALVAGE, usize::MAX);
+}
+
+pub(super) fn lose_two_bodies(harness: &mut Harness) {
+    for _ in 0..2 {
+        harness.send_large("/queue/q", |_| {});
+    }
+    harness.lose(|key| key[0] == CHUNK_KIND);
+    harness.recount(SALVAGE, usize::MAX);
+}
+
 fn assert_noted(notes: &[String], text: &str) {
     assert!(notes.iter().any(|it| it.contains(text)), "{notes:#?}");
 }
