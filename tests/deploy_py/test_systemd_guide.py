@@ -34,6 +34,11 @@ ARCHIVES = block("for archive in")
 class Guide:
     def __init__(self, machine):
         self.machine, self.hosts = machine, GuestHosts(machine, 4)
+        self.image_ports = self.ports(self.hosts.names[0])
+
+    def ports(self, name):
+        listening = self.hosts.on(name, "ss -Hltn | awk '{ print $4 }' | grep -v 127.0.0.")
+        return {int(it.rsplit(":", 1)[1]) for it in listening.split()}
 
     def run(self, script):
         return self.machine.shell(f"export HOME=/root\n{script}")
@@ -107,8 +112,7 @@ def test_the_result_passes_the_checklists_items_on_security(guide):
         shown = guide.hosts.on(name, f"replicamq serve --check-config --config /etc/replicamq/broker-{number}.toml")
         keys = tomllib.loads(shown)
         assert keys["zk_tls_ca"] and all(re.match("ssl|https", keys[key]) for key in ("openwire", "stomp", "admin"))
-        listening = guide.hosts.on(name, "ss -Hltn | awk '{ print $4 }' | grep -v 127.0.0.").split()
-        assert {int(it.rsplit(":", 1)[1]) for it in listening} <= {22, 23, 2281, 2888, 3888, 8161, 61614, 61617, 61619}
+        assert guide.ports(name) - guide.image_ports <= {2281, 2888, 3888, 8161, 61614, 61617, 61619}
         readable = guide.hosts.on(name, "runuser -u nobody -- find /etc/replicamq -type f -readable -printf '%f '")
         assert set(readable.split()) == {
             f"broker-{number}.toml",
