@@ -108,6 +108,7 @@ fn with_json(builder: Builder) -> Builder {
         // Only the management beans read these.
         .field_attribute("statistics", "#[serde(skip)]")
         .field_attribute("implicitly_persistent", "#[serde(skip)]")
+        .field_attribute(format!("{ADMIN}.SendRequest.submission"), "#[serde(skip)]")
         .field_attribute(format!("{ADMIN}.MqttSubscription.pattern"), "#[serde(skip)]")
         .field_attribute(format!("{ADMIN}.MqttSubscription.is_no_local"), "#[serde(skip)]")
         .field_attribute(

@@ -17,6 +17,8 @@ mod site_status;
 #[cfg(feature = "grpc")]
 pub mod steps;
 #[cfg(feature = "grpc")]
+mod succession;
+#[cfg(feature = "grpc")]
 mod unary;
 
 #[cfg(feature = "grpc")]

@@ -3,7 +3,7 @@
 //! The caller keeps the position and the counts, so an operation can continue on a new master.
 
 use crate::admin::v1::{
-    OperateRequest, OperateResponse, PurgeDurableRequest, PurgeDurableResponse,
+    OperateRequest, OperateResponse, PurgeDurableRequest, PurgeDurableResponse, QueueAction,
 };
 
 /// A random number for an operation or a replay. It is never 0, and JavaScript can represent it exactly.
@@ -73,6 +73,22 @@ impl OperateRequest {
             ..self
         }
     }
+
+    /// The request whose answer has the present end of the queue. It reads no messages.
+    #[must_use]
+    pub fn range_query(&self) -> Self {
+        Self {
+            queue: self.queue.clone(),
+            action: QueueAction::DeleteMessages.into(),
+            dry_run: true,
+            ..Self::default()
+        }
+    }
+
+    /// Continues where an earlier answer ended, and leaves out the messages that have arrived since.
+    pub fn continue_after(&mut self, answer: &OperateResponse) {
+        (self.next, self.end, self.queue_id) = (answer.next, answer.end, answer.queue_id);
+    }
 }
 
 impl OperateResponse {
@@ -99,7 +115,7 @@ impl Stepped for OperateRequest {
         if self.messages_max != u64::MAX {
             self.messages_max = self.messages_max.saturating_sub(step.done);
         }
-        (self.next, self.end) = (step.next, step.end);
+        self.continue_after(&step);
         total.add_step(step);
         total.is_done |= self.messages_max == 0;
         total.is_done
@@ -114,6 +130,9 @@ impl Stepped for PurgeDurableRequest {
     }
 
     fn advance(&mut self, total: &mut PurgeDurableResponse, step: PurgeDurableResponse) -> bool {
+        if total.began_ms == 0 {
+            total.began_ms = step.began_ms;
+        }
         total.count += step.count;
         total.in_flight += step.in_flight;
         self.from.clone_from(&step.next);

@@ -303,8 +303,7 @@ def test_sent_bodies_reach_a_client_and_are_displayed(console, client, name, tmp
 
     def send(suffix):
         page.get_by_label("Destination").fill(name + suffix)
-        console.follow("Send")
-        return page.locator("#outcome").inner_text()
+        return console.submit("Send")
 
     console.open("send")
     page.locator("textarea[name=text]").fill(text)
@@ -448,7 +447,7 @@ def test_hostile_text_stays_text(console, connect):
     assert console.confirm() == "Deleted 1 message."
     console.open("send", name=f"{name}3")
     console.page.locator("textarea[name=text]").fill(f"</textarea>{MARKUP}\u2066\nend")
-    console.follow("Send")
+    console.submit("Send")
     check()
     open_first_message(console, f"{name}3")
     assert console.page.inner_text("pre") == f"</textarea>{MARKUP}‹U+2066›\nend"
@@ -591,7 +590,7 @@ def test_backticks_in_a_message_become_code_and_markup_stays_text(console):
 def test_a_scheduled_message_is_found_and_shown(console, node, client, name):
     schedule(client, name)
     console.open("scheduled", search=name, selector="JMSPriority = 9")
-    expect(console.page.locator(".empty")).to_contain_text("No matches")
+    expect(console.page.locator(".empty")).to_contain_text("No message matches")
     console.page.get_by_label("Selector").fill("")
     console.follow("Filter")
     assert console.control("Delete all").count() == 0
@@ -610,7 +609,9 @@ def test_a_page_on_a_replica_survives_a_failover(tab, cluster, name):
     overview, queue, lost = (tab(*replica.login, on=on) for on in (replica, replica, cluster.nodes[third]))
     queue.open("queues")
     queue.act("Create queue", name=name)
-    mover = tab(*replica.login, on=replica)
+    mover, purger, prepared = (tab(*replica.login, on=replica) for _ in range(3))
+    purger.open("action", do="purge", name=name)
+    prepared.open("transactions")
     mover.open("action", do="move", name=name, all=1, to="elsewhere")
     overview.open("")
     expect(overview.page.locator(".node.master")).to_contain_text(master)
@@ -629,17 +630,24 @@ def test_a_page_on_a_replica_survives_a_failover(tab, cluster, name):
             "Moved 0 messages to elsewhere. The master changed or stopped answering, so the last batch may be "
             "missing from this count. Repeat the move for the remaining messages."
         )
+        assert "The master changed" in purger.confirm()
+        expect(purger.control("Restore from history", purger.page.locator("#outcome"))).to_be_visible()
+        expect(prepared.page.locator("#banner")).to_contain_text("Waiting for a master")
         cluster.restart(third)
         successor = cluster.master(besides=master)["master"]
         expect(overview.page.locator(".node.master")).to_contain_text(successor)
         expect(overview.page.locator("#elections tbody tr").first).to_contain_text(successor)
-        for console in (overview, queue, lost):
+        for console in (overview, queue, lost, prepared):
             expect(console.page.locator("#banner")).to_be_hidden()
+        expect(prepared.page.locator("h1")).to_have_text("Prepared transactions")
+        overview.open("nodes")
+        expect(overview.page.locator("#members tr", has_text=master).locator("td.number")).to_have_text(["–"] * 3)
     finally:
         for stopped in (third, master):
             cluster.restart(stopped)
         cluster.complete()
     overview.open("nodes")
-    assert overview.act("Make master", overview.row(master)).endswith(f"to {master}.")
+    outcome = overview.act("Make master", overview.row(master))
+    assert outcome == f"Transferred the master role from {successor} to {master}."
     expect(overview.row(master).locator(".badge.accent")).to_have_text("Master")
     cluster.complete()

@@ -49,8 +49,7 @@ def console(browser, files):
 def save(console, **fields):
     for key, value in fields.items():
         console.page.locator(f"#content [name={key}]").fill(value)
-    console.follow("Save")
-    return console.page.locator("#outcome").inner_text()
+    return console.submit("Save")
 
 
 def settings(api, kind, name):

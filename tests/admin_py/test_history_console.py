@@ -92,7 +92,7 @@ def test_the_dialog_warns_if_history_is_too_small(start_broker):
     with Bulk(node.address("stomp")) as client:
         client.send(["/queue/q"] * 200, "x" * 10_000)
     dialog = node.get("/admin/action?do=purge&name=q").text
-    assert "restore only about" in dialog and "can be undone" not in dialog
+    assert "can restore at least" in dialog and "can be undone" not in dialog
 
 
 @pytest.mark.long

@@ -1,6 +1,8 @@
 """What a purge says about its undo is true, and the undo restores exactly that purge."""
 
 import json
+import os
+import pty
 import random
 import re
 import shlex
@@ -70,11 +72,12 @@ class Operator:
 
     def fill(self):
         consume(self.node)
-        size = self.chance.choice([1_000, 10_000])
-        count = int(STORE_BYTES * self.chance.choice([0.1, 0.4, 0.95])) // (size + 600)
-        self.queued = list(range(self.sent, self.sent + count))
-        self.sent += count
-        send(self.node, self.queued, size)
+        first, share = self.sent, self.chance.choice([0.05, 0.2, 0.475])
+        for size in self.chance.choices([1_000, 10_000, 100_000], k=2):
+            count = int(STORE_BYTES * share) // (size + 600)
+            send(self.node, range(self.sent, self.sent + count), size)
+            self.sent += count
+        self.queued = list(range(first, self.sent))
 
     def purge(self):
         self.fill()
@@ -89,8 +92,8 @@ class Operator:
         partial = re.search(r"History has only (\d+) ", output)
         kept = int(partial[1]) if partial else len(self.queued)
         assert partial or "History keeps them" in output
-        promise = re.search(r"can (?:probably )?restore (?:only about )?(\d+)", predicted)
-        assert promise and kept >= int(promise[1]), predicted + output
+        promise = re.search(r"can restore (?:at least )?(\d+)|may keep none", predicted)
+        assert promise and kept >= int(promise[1] or 0), predicted + output
         self.purges.append((undo_command(output), self.queued))
         if self.chance.random() < 0.5:
             assert self.undo(-1) == kept
@@ -112,16 +115,46 @@ class Operator:
         return promised["count"]
 
 
-@pytest.mark.parametrize("limit", ["1GiB", "2MiB"])
+@pytest.mark.parametrize("limit", [None, "2MiB"])
 @pytest.mark.parametrize("rounds", [6, pytest.param(60, marks=pytest.mark.long)])
 def test_every_printed_promise_holds(tmp_path, limit, rounds):
-    limits = f'history_bytes_max = "{limit}"\nqueue_bytes_max = "{STORE_BYTES}"'
-    with Broker(tmp_path, f'store_bytes_max = "{STORE_BYTES}"\n{POLICY}{limits}') as node:
+    policy = f'{POLICY}history_bytes_max = "{limit}"' if limit else '[[policy]]\nqueue = ">"'
+    limits = f'store_bytes_max = "{STORE_BYTES}"\n{policy}\nqueue_bytes_max = "{STORE_BYTES}"'
+    with Broker(tmp_path, limits) as node:
         operator = Operator(node, f"{SEED} {limit}")
         for _ in range(rounds):
             operator.purge()
             if operator.purges and operator.chance.random() < 0.5:
                 operator.undo(operator.chance.randrange(len(operator.purges)))
+
+
+@pytest.mark.parametrize("command", ["queue purge q", "durable purge d --client-id c", "queue delete q"])
+def test_an_answer_covers_only_the_messages_that_the_question_counted(start_broker, command):
+    node = start_broker()
+    run(node, "durable", "create", "d", "t", "--client-id", "c")
+
+    def add(count):
+        with Bulk(node.address("stomp")) as client:
+            client.send([QUEUE, "/topic/t"] * count)
+
+    def read_until(text):
+        printed = ""
+        while text not in printed:
+            printed += os.read(terminal, 4096).decode()
+        return printed
+
+    add(3)
+    terminal, device = pty.openpty()
+    arguments = [binary(), *command.split(), "--config", node.configuration]
+    with subprocess.Popen(arguments, stdin=device, stdout=device, stderr=device), open(terminal, "wb", 0) as keys:
+        os.close(device)
+        assert "(3 messages)" in read_until("[y/N]")
+        add(20)
+        keys.write(b"y\n")
+        if "delete" in command:
+            assert "20 more messages arrived" in read_until("[y/N]")
+        else:
+            assert "Deleted 3 messages" in read_until("To restore")
 
 
 def test_a_purge_that_waits_for_a_master_prints_its_undo(tmp_path):

@@ -91,6 +91,23 @@ def test_a_user_logs_in_and_out(page, node, provider):
     expect(page.get_by_role("alert")).to_contain_text("has expired")
 
 
+def test_a_form_outlives_its_login_and_is_sent_after_another_in_a_new_tab(page, node):
+    authorize(page, "ann")
+    page.wait_for_url(f"{node.url}/admin/topics")
+    page.goto(f"{node.url}/admin/send?name=sso")
+    page.locator("textarea[name=text]").fill("typed")
+    page.context.clear_cookies()
+    page.get_by_role("button", name="Send").click()
+    with page.expect_popup() as opened:
+        page.get_by_role("link", name="Log in again in a new tab").click()
+    opened.value.get_by_role("link", name="Log in with corp").click()
+    authorize(opened.value, "ann")
+    opened.value.wait_for_url(f"{node.url}/admin/")
+    page.get_by_role("button", name="Send").click()
+    expect(page.locator("#outcome")).to_contain_text("Sent 1 message to sso")
+    expect(page.locator("textarea[name=text]")).to_have_value("typed")
+
+
 @pytest.mark.parametrize(
     ("changed", "user", "error"),
     [

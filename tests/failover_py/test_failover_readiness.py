@@ -62,6 +62,9 @@ def test_a_replica_with_a_wrong_address_is_named_and_a_stopped_one_is_not(new_cl
         assert f"{hidden.name} is running, but cannot be reached at {address}: Connection refused" in summary
         [other] = set(cluster.nodes) - {master, hidden}
         until("the master must stay", lambda: f"{other.name} cannot reach {hidden.name}" in obstacle(master))
+        refusal = master.command("cluster", "transfer", hidden.name).stderr
+        assert f"cannot reach {hidden.name}, so it could not follow it" in refusal
+        assert f"to {other.name}." in master.command("cluster", "transfer", "--dry-run").stdout
         until("the misconfigured node can be restarted", lambda: not obstacle(hidden))
         hidden.stop()
     hidden.configure(advertise_replication=None).start()

@@ -104,3 +104,31 @@ def test_a_hostile_name_stays_text_and_its_peer_can_be_released(network, log_in,
     assert console.confirm() == "Released 2 messages."
     assert a.depth(queue) == 2
     expect(console.page.locator("#peers")).to_have_count(0)
+
+
+@pytest.mark.parametrize("peer", ["replicamq", pytest.param("activemq", marks=pytest.mark.long)])
+def test_the_accepting_side_shows_a_lost_bridge_and_the_messages_that_wait_for_it(network, log_in, queue, peer):
+    hub = network.broker("hub")
+    spoke = network.broker("spoke") if peer == "replicamq" else network.activemq("spoke")
+    link = network.link(hub)
+    spoke.dial(link, duplex=True)
+    network.start()
+    consumer = spoke.consumer(queue)
+    hub.counts(spoke, consumers=1)
+    link.cut()
+    hub.counts(spoke, consumers=0)
+    hub.send(queue, [b"1", b"2"])
+    hub.stop()
+    console = log_in(hub.start())
+    expect(console.page.locator("#peers .badge")).to_have_text("Disconnected")
+    console.open("")
+    expect(console.page.locator("#problems")).to_contain_text("The bridge to broker spoke is down, and 2 messages wait")
+    console.open("queue", name=queue.removeprefix("/queue/"))
+    diagnosis = console.page.locator("#diagnosis")
+    expect(diagnosis).to_contain_text('The bridge to broker "spoke"')
+    expect(diagnosis).not_to_contain_text("Start a consumer")
+    link.restore()
+    assert consumer.bodies(2) == [b"1", b"2"]
+    console.open("network")
+    expect(console.page.locator("#peers .badge")).to_have_text("Both ways")
+    expect(console.page.locator("#problems")).to_have_count(0)

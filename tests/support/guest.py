@@ -41,7 +41,6 @@ class Guest:
         forwards = "".join(f",hostfwd=tcp:127.0.0.1:{outer}-:{inner}" for inner, outer in self.ports.items())
         disk = self.make_disk()
         # With a later model, Linux copies and clears memory with an instruction that is emulated byte by byte.
-        # With a later model, Linux copies and clears memory with an instruction that is emulated byte by byte.
         command: list[str | Path] = [IMAGE / "qemu", "-accel", "tcg", "-cpu", "Westmere"]
         command += ["-smp", "2", "-m", str(self.mebibytes)]
         command += ["-nodefaults", "-display", "none", "-no-reboot", "-serial", f"file:{self.folder}/console.log"]

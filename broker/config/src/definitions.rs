@@ -15,7 +15,7 @@ mod unknown;
 use std::collections::{BTreeMap, BTreeSet};
 
 pub use diff::Difference;
-pub use edit::EditError;
+pub use edit::{EditError, with_disabled_user};
 pub use entry::Entry;
 pub use kinds::{DEFINITION_KINDS, DefinitionKind};
 

@@ -79,7 +79,7 @@ pub use connector::{names::NameSet, overrides::Overrides};
 pub use core_limits::{CoreInputs, core_limits};
 pub use definitions::{
     DEFINITION_KINDS, DEFINITIONS_BYTES_MAX, DefinedUser, DefinitionKind, Definitions, Difference,
-    EditError, Entry, UserKind,
+    EditError, Entry, UserKind, with_disabled_user,
 };
 pub use dn::Dn;
 pub use embedded::Embedded;
@@ -91,7 +91,7 @@ pub use jetty_password::JettyPassword;
 pub use keys::{Digest, KEYS, Keys, SETTINGS, Setting, UnderDefinitions};
 pub use keystore::{KeyStores, StoreAccess};
 pub use links::{ReplicationTls, TlsMode, ZkSecurity};
-pub use moment::parse_moment;
+pub use moment::{parse_duration, parse_moment};
 pub use network::table::{
     REFERENCE_HEADINGS as NETWORK_REFERENCE_HEADINGS, reference_rows as network_reference_rows,
 };

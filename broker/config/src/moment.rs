@@ -1,11 +1,26 @@
-//! Points in time as operators type them, or paste them from a log.
+//! Durations and points in time as operators type them, or paste them from a log.
 
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
 use jiff::{Timestamp, fmt};
 
+use crate::Interval;
+
 /// The forms with an offset that ISO 8601 does not cover: web servers' access logs, and the output of `date`.
 const FORMATS: [&str; 2] = ["%d/%b/%Y:%H:%M:%S %z", "%a %b %e %H:%M:%S %z %Y"];
+
+/// Reads a duration in a form or on the command line: as in a configuration file, or like `1h 30min` or `3 days`.
+pub fn parse_duration(text: &str) -> Result<Interval, String> {
+    text.parse()
+        .or_else(|refusal| match humantime::parse_duration(text.trim()) {
+            // `M` would be months, but is usually meant as minutes.
+            Ok(_) if text.contains('M') => Err(format!(
+                "`{}` is ambiguous: write min for minutes, or d for days",
+                text.trim()
+            )),
+            parsed => parsed.map(Interval).map_err(|_| refusal),
+        })
+}
 
 /// Reads a time, or an age such as `2h`, as milliseconds since the Unix epoch. A time without an offset is in UTC.
 /// The result is never 0.
@@ -35,10 +50,8 @@ fn unix_ms(digits: &str) -> Option<u64> {
 }
 
 fn age_ms(text: &str) -> Option<u64> {
-    // `M` would be months, but is usually meant as minutes.
     let age = text.strip_suffix(" ago").unwrap_or(text);
-    let age = humantime::parse_duration(age).ok()?;
-    (!text.contains('M')).then(|| age.as_millis().try_into().unwrap_or(u64::MAX))
+    parse_duration(age).ok().map(Interval::as_ms)
 }
 
 fn timestamp(text: &str) -> Option<Timestamp> {
@@ -78,7 +91,7 @@ fn timestamp(text: &str) -> Option<Timestamp> {
 
 #[cfg(test)]
 mod tests {
-    use super::parse_moment;
+    use super::{parse_duration, parse_moment};
 
     /// 2027-01-03T06:00:00Z.
     const SIX_MS: u64 = 1_798_956_000_000;
@@ -108,6 +121,17 @@ mod tests {
         }
         assert_eq!(parse_moment("2027-01-03", 0), Ok(SIX_MS - 6 * 3_600_000));
         assert_eq!(parse_moment("100years", 5), Ok(1));
+    }
+
+    #[test]
+    fn a_duration_needs_an_unambiguous_unit() {
+        let ms = |text| parse_duration(text).map(crate::Interval::as_ms);
+        for text in ["90m", " 90 min ", "1.5h", "1h 30min", "90 minutes", "5400s"] {
+            assert_eq!(ms(text), Ok(5_400_000), "{text}");
+        }
+        for text in ["5M", "1h 5M", "5", "", "soon", "-5s"] {
+            assert!(ms(text).is_err(), "{text}");
+        }
     }
 
     #[test]

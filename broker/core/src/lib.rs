@@ -25,7 +25,7 @@ mod state;
 mod util;
 
 pub use access::Principal;
-pub use api::address::{Address, DestinationKind, trim_address};
+pub use api::address::{Address, DestinationKind, split_address, trim_address, typed_name};
 pub use api::audit::{Actor, AuditEvent, AuditOutcome, ClientAction, Denial};
 pub use api::command::{
     Absent, Acknowledge, AcknowledgeMode, BodyStep, ClientKind, Command, Credit, Decision,

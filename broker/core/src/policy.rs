@@ -471,6 +471,11 @@ impl Policies {
         Some((pattern, usize::try_from(limit).ok()?))
     }
 
+    pub(crate) fn sets_forget_after(&self, address: Address<'_>) -> bool {
+        let mut rules = self.rules.iter();
+        rules.any(|rule| rule.settings.forget_after_ms.is_some() && rule.matches(address))
+    }
+
     /// The policy of temporary queues or topics. It takes `slow_subscriber` from the rules for all named ones.
     pub(crate) fn of_temporary(&self, kind: DestinationKind) -> Arc<Policy> {
         let chosen = self.rules.iter().rev().find_map(|rule| {

@@ -5,12 +5,16 @@
 const REFRESH_MS = 2000;
 const REFRESH_TIMEOUT_MS = 8000;
 const SEARCH_DELAY_MS = 200;
-// In Base64 and form encoding, a file of this size stays within the server's limit for a form.
+// In URL-safe Base64, a file of this size stays within the server's limit for a form.
 const FILE_BYTES_MAX = 4 << 20;
 const LOGIN = new URL("../login", document.currentScript.src).pathname;
 
 const root = document.documentElement;
 const byId = (id) => document.getElementById(id);
+const isLogin = (response) => Boolean(response) && new URL(response.url).pathname === LOGIN;
+// A change can also end its own login, after it has been made.
+const isUnsent = (response) => isLogin(response) && new URL(response.url).searchParams.has("unsent");
+const UNSENT = "Your login has ended, so nothing was sent or changed.";
 
 /** Calls the handler for events from within elements that match the selector, including elements that are added later. */
 function on(type, selector, handler) {
@@ -90,6 +94,7 @@ function morph(current, fresh) {
 
 function showBanner(text, isStale) {
   byId("other-nodes").hidden = true;
+  byId("log-in").hidden = true;
   const label = byId("banner").querySelector("span");
   if (label.textContent !== text) label.textContent = text;
   byId("banner").hidden = !text;
@@ -115,13 +120,16 @@ async function refresh() {
   const { response, page } = await load(location.href, { signal: AbortSignal.timeout(REFRESH_TIMEOUT_MS) }).catch(() => ({}));
   if (number !== latestRefresh) return;
   const content = page?.getElementById("content");
-  if (response && new URL(response.url).pathname === LOGIN) {
-    location.assign(response.url);
+  if (isLogin(response)) {
+    // An open dialog may hold values that the user has typed.
+    if (!byId("dialog").open) location.assign(response.url);
   } else if (!content) {
     showNodeLost();
   } else if (response.status === 503 && !byId("reason")) {
     showBanner("Waiting for a master. The values below are out of date, and will update when a master is elected.", true);
   } else {
+    // Whatever the error is, the page may be back with the next update.
+    if (!response.ok) content.toggleAttribute("data-live", true);
     morph(byId("content"), content);
     morph(byId("other-nodes"), page.getElementById("other-nodes"));
     document.title = page.title;
@@ -150,6 +158,8 @@ async function continueSearch() {
   const { page } = await load(next.href).catch(() => ({}));
   if (!page?.getElementById("searched")) return;
   byId("searched").replaceWith(...page.querySelectorAll("[data-result]"));
+  const ended = (card) => Number(card.dataset.ended) || Number.MAX_SAFE_INTEGER;
+  byId("searched").before(...[...document.querySelectorAll("[data-ended]")].sort((a, b) => ended(a) - ended(b)));
   continueSearch();
 }
 
@@ -197,6 +207,7 @@ on("click", "dialog [data-cancel]", (_, event) => {
 
 function post(form, extra = []) {
   const body = new URLSearchParams([...new FormData(form), ...extra]);
+  if (body.has("data")) body.set("data", body.get("data").replaceAll("+", "-").replaceAll("/", "_"));
   return load(form.action, { method: "POST", body }).catch(() => ({}));
 }
 
@@ -210,8 +221,8 @@ on("submit", "#prompt", async (form, event) => {
   const unfinished = page?.querySelector("#prompt[data-continue]");
   if (unfinished && isInDialog && !form.closest("dialog[open]")) ({ response, page } = await post(unfinished, [["stop", "1"]]));
   const prompt = page?.getElementById("prompt");
-  if (response?.redirected) {
-    location.assign(new URL(response.url).pathname === LOGIN ? location.href : response.url);
+  if (response?.redirected && !isUnsent(response)) {
+    location.assign(response.url);
     return;
   }
   if (!prompt) {
@@ -221,6 +232,11 @@ on("submit", "#prompt", async (form, event) => {
       : "The node did not answer, so the action may or may not have happened. Check before you repeat it.";
     if (!response) showNodeLost();
     alert.textContent = page?.getElementById("reason")?.textContent ?? unknown;
+    if (isUnsent(response)) {
+      const advice = document.createElement("span");
+      advice.append(form.hasAttribute("data-continue") ? "Your login has ended. " : `${UNSENT} `, ...byId("log-in").cloneNode(true).childNodes);
+      alert.replaceChildren(advice);
+    }
     alert.hidden = false;
     button.disabled = false;
     form.removeAttribute("data-continue");
@@ -256,6 +272,37 @@ on("pointerout", ".chart svg", (svg) => {
 });
 
 // Forms and keys
+
+// The page stays, so it keeps its values whatever happens, and a reload submits nothing.
+on("submit", "form[data-form]", async (form, event) => {
+  event.preventDefault();
+  if (form.ariaBusy) return;
+  form.ariaBusy = "true";
+  const { response, page } = await post(form);
+  if (response?.redirected && !isUnsent(response)) return location.assign(response.url);
+  form.ariaBusy = null;
+  byId("outcome")?.remove();
+  if (!page?.querySelector("form[data-form]")) {
+    const unknown = "The node did not answer. You can safely submit this form again.";
+    showBanner(isUnsent(response) ? UNSENT : (page?.getElementById("reason")?.textContent ?? unknown), false);
+    byId("log-in").hidden = !isUnsent(response);
+    return;
+  }
+  // A response never repeats a password.
+  const password = form.elements.password?.value;
+  showBanner("", false);
+  byId("content").replaceWith(...page.querySelectorAll("#outcome, #content"));
+  if (password) document.querySelector("form[data-form]").elements.password.value = password;
+  scrollTo(0, 0);
+});
+
+// The second click of a double click may land on the form that has replaced the submitted one.
+on("click", ":is(form[data-form], #prompt) button", (button, event) => {
+  if (event.detail > 1 && button.type === "submit") event.preventDefault();
+});
+
+// A warning is about the values that were submitted.
+on("input", "form[data-form]", (form) => form.elements.warned?.remove());
 
 function countSelected() {
   const boxes = [...document.querySelectorAll("input[form=selection]")];

@@ -9,6 +9,7 @@ mod body;
 mod bulk;
 mod chart;
 mod clients;
+mod confirmed;
 mod dead_letters;
 mod definitions;
 mod destinations;
@@ -30,10 +31,14 @@ mod prompt;
 mod send;
 mod sites;
 mod sso;
+mod submissions;
 mod table;
 mod text;
 mod topology;
+mod transfer;
 mod waiting;
+
+use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::{Request, State};
@@ -46,6 +51,7 @@ use replicamq::host::{AdminHandle, Role};
 use self::link::Link;
 use self::outcome::Outcome;
 use self::page::{Page, Reply, Section};
+pub(crate) use self::submissions::Submissions;
 use crate::App;
 use crate::body::check_form;
 use crate::error::HttpError;
@@ -76,7 +82,7 @@ pub(crate) fn routes() -> Router<App> {
 }
 
 /// An authenticated request for a page.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Context {
     admin: AdminHandle,
     /// The requested page and its query.
@@ -122,13 +128,13 @@ async fn serve(
     let here = Link::of(&parts.uri);
     let admin = match auth {
         Ok(Auth(admin)) => admin,
-        Err(error) if visit.is_browser => return login::demand(&app, &here, &error),
+        Err(error) if visit.is_browser => return login::demand(&app, &here, &parts.method, &error),
         Err(error) => return error.into_response(),
     };
     let cx = Context { admin, here };
     let reply = match parts.method {
         Method::GET | Method::HEAD => Box::pin(show(&cx)).await,
-        Method::POST => Box::pin(submit(&cx, &parts.headers, body)).await,
+        Method::POST => Box::pin(submit(&app, &cx, &parts.headers, body)).await,
         _ => Err(not_allowed()),
     };
     let mut page = match reply {
@@ -181,6 +187,7 @@ async fn show(cx: &Context) -> Result<Reply, HttpError> {
 }
 
 async fn submit(
+    app: &App,
     cx: &Context,
     headers: &HeaderMap,
     body: axum::body::Body,
@@ -198,14 +205,24 @@ async fn submit(
         error => error.into(),
     })?;
     check_form(&body)?;
-    let form = link::Params::parse(&body);
+    let form = Arc::new(link::Params::parse(&body));
     drop(body);
+    let (own, values) = (cx.clone(), Arc::clone(&form));
+    let work = Box::pin(async move { perform(&own, &values).await });
+    let reply = app.submissions.once(cx, &form, work).await;
     match cx.here.page() {
-        "action" => action::submit(cx, &form).await,
-        "history-change" => history::change::submit(cx, &form).await,
-        "definition" => definitions::edit::submit(cx, &form).await,
-        "definitions-change" => definitions::confirm::submit(cx, &form).await,
-        "send" => send::submit(cx, &form).await.map(Reply::Page),
+        "send" => send::answer(cx, &form, reply),
+        _ => reply,
+    }
+}
+
+async fn perform(cx: &Context, form: &link::Params) -> Result<Reply, HttpError> {
+    match cx.here.page() {
+        "action" => action::submit(cx, form).await,
+        "history-change" => history::change::submit(cx, form).await,
+        "definition" => definitions::edit::submit(cx, form).await,
+        "definitions-change" => definitions::confirm::submit(cx, form).await,
+        "send" => send::submit(cx, form).await,
         _ => Err(not_allowed()),
     }
 }

@@ -74,6 +74,7 @@ impl From<LoginError> for HttpError {
         let message = error.to_string();
         match error {
             LoginError::Denied => Self::new(StatusCode::UNAUTHORIZED, message),
+            LoginError::NoRole => Self::forbidden(message),
             LoginError::Throttled(wait) => Self {
                 retry_after: Some(wait),
                 ..Self::new(StatusCode::TOO_MANY_REQUESTS, message)

@@ -13,6 +13,7 @@ mod legacy;
 mod monitoring;
 mod purge;
 mod store;
+mod typed;
 
 use std::sync::Arc;
 
@@ -37,12 +38,14 @@ struct App {
     /// Has every right, so handlers use the handle of [`guard::Auth`] instead.
     system: AdminHandle,
     sessions: Arc<Sessions>,
+    submissions: Arc<console::Submissions>,
 }
 
 /// All routes. Call it on the runtime that will serve them.
 pub fn routes(admin: AdminHandle) -> Router {
     let app = App {
         sessions: Arc::new(Sessions::new(admin.clone())),
+        submissions: Arc::default(),
         system: admin,
     };
     Router::new()

@@ -85,6 +85,11 @@ pub enum LoginError {
     /// The source of users cannot be reached.
     #[error("{0}")]
     Unavailable(String),
+    /// The password is right, but its console user has no role.
+    #[error(
+        "this user has no role: add one of the user's groups to admin_groups, operator_groups, team_groups or monitor_groups"
+    )]
+    NoRole,
 }
 
 /// A successful login, with the facts needed to check it again after a reload.
@@ -174,6 +179,11 @@ impl Authenticator {
     pub(crate) fn admits_anonymous(&self) -> bool {
         let config = &self.sources.borrow().0.config;
         config.anonymous || !config.is_required()
+    }
+
+    /// Whether the users are in definitions that this node has not loaded yet.
+    pub(crate) fn awaits_users(&self) -> bool {
+        self.sources.borrow().0.is_pending
     }
 
     pub(crate) fn throttle(&self) -> &Throttle {

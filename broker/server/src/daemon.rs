@@ -66,7 +66,7 @@ pub(crate) struct StartArgs {
     log_files_kept: u16,
 
     /// How long to wait for the broker; one that is not ready by then keeps running
-    #[arg(long, value_name = "DURATION", default_value = "60s")]
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = replicamq_config::parse_duration)]
     timeout: Interval,
 
     #[arg(long, hide = true)]
@@ -96,7 +96,7 @@ pub(crate) struct StopArgs {
     pid_file: Option<PathBuf>,
 
     /// How long to wait for the broker to exit
-    #[arg(long, value_name = "DURATION", default_value = "60s")]
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = replicamq_config::parse_duration)]
     timeout: Interval,
 
     /// Kill the broker with SIGKILL if it has not exited after the timeout

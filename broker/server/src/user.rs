@@ -338,6 +338,7 @@ impl Source {
                 let summary = |groups, hash: &str| Summary {
                     groups,
                     has_previous_password: hash.contains(' '),
+                    is_disabled: false,
                 };
                 for user in lines.into_values() {
                     users.insert(user.name, summary(user.groups, &user.hash));
@@ -434,13 +435,14 @@ fn list(users: &Memberships, as_json: bool) -> anyhow::Result<()> {
     if as_json {
         let all: serde_json::Value = users
             .iter()
-            .map(|(name, user)| serde_json::json!({"name": name, "groups": user.groups, "has_previous_password": user.has_previous_password}))
+            .map(|(name, user)| serde_json::json!({"name": name, "groups": user.groups, "has_previous_password": user.has_previous_password, "is_disabled": user.is_disabled}))
             .collect();
         return terminal::print(&[all.to_string()]);
     }
     let row = |(name, user): (&String, &Summary)| {
         let groups: Vec<&str> = user.groups.iter().map(String::as_str).collect();
-        vec![name.clone(), groups.join(",")]
+        let state = if user.is_disabled { " (disabled)" } else { "" };
+        vec![format!("{name}{state}"), groups.join(",")]
     };
     let rows: Vec<_> = users.iter().map(row).collect();
     let mut lines = terminal::table(&["USER", "GROUPS"], &rows);

@@ -76,7 +76,7 @@ pub struct BenchArgs {
     persistent: bool,
 
     /// How long to measure
-    #[arg(long, default_value = "10s", value_name = "TIME")]
+    #[arg(long, default_value = "10s", value_name = "TIME", value_parser = replicamq_config::parse_duration)]
     duration: Interval,
 
     /// Measure this many messages instead of a fixed duration
@@ -84,7 +84,7 @@ pub struct BenchArgs {
     count: Option<u64>,
 
     /// How long to run before measuring
-    #[arg(long, default_value = "2s", value_name = "TIME")]
+    #[arg(long, default_value = "2s", value_name = "TIME", value_parser = replicamq_config::parse_duration)]
     warmup: Interval,
 
     /// Queue name; with several queues, a number is appended to each
@@ -108,7 +108,7 @@ pub struct BenchArgs {
     prefetch: NonZeroU32,
 
     /// Count the remaining messages as lost when none has arrived for this long
-    #[arg(long, default_value = "10s", value_name = "TIME")]
+    #[arg(long, default_value = "10s", value_name = "TIME", value_parser = replicamq_config::parse_duration)]
     drain_timeout: Interval,
 
     /// A name for this run in the result

@@ -33,7 +33,7 @@ pub struct CheckArgs {
     node: NodeArgs,
 
     /// Repeat the test until it passes, for at most this time
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "TIME", value_parser = replicamq_config::parse_duration)]
     wait: Option<Interval>,
 }
 

@@ -84,7 +84,7 @@ struct KillMasterArgs {
     signal: Fault,
 
     /// With --signal stop: how long the master stays suspended
-    #[arg(long, default_value = "5s", value_name = "TIME")]
+    #[arg(long, default_value = "5s", value_name = "TIME", value_parser = replicamq_config::parse_duration)]
     stop_for: Interval,
 
     /// How the cluster is deployed
@@ -188,7 +188,7 @@ struct KillMasterArgs {
     size: u32,
 
     /// How long the load runs before the signal, and again before the old master is restarted
-    #[arg(long, default_value = "1s", value_name = "TIME", help_heading = "Load")]
+    #[arg(long, default_value = "1s", value_name = "TIME", help_heading = "Load", value_parser = replicamq_config::parse_duration)]
     load: Interval,
 
     /// Heartbeat interval between clients and broker, which determines how soon clients detect a hung master
@@ -196,16 +196,15 @@ struct KillMasterArgs {
         long,
         default_value = "250ms",
         value_name = "TIME",
-        help_heading = "Load"
-    )]
+        help_heading = "Load", value_parser = replicamq_config::parse_duration)]
     heart_beat: Interval,
 
     /// Fail if there is no new master, or messages are still missing, after this long. The drill waits as long for other clients to reconnect
-    #[arg(long, default_value = "30s", value_name = "TIME")]
+    #[arg(long, default_value = "30s", value_name = "TIME", value_parser = replicamq_config::parse_duration)]
     timeout: Interval,
 
     /// Fail if the nodes have not caught up after this long
-    #[arg(long, default_value = "2m", value_name = "TIME")]
+    #[arg(long, default_value = "2m", value_name = "TIME", value_parser = replicamq_config::parse_duration)]
     catch_up_timeout: Interval,
 
     /// Print a JSON object for each round and one for the summary

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::confirm::Confirm;
 use crate::inspect::history::undo::Undo;
-use crate::inspect::{Client, Common, backlog, named};
+use crate::inspect::{Client, Common, backlog, typed};
 use crate::status::{NodeArgs, RetryingClient, call, query_status};
 use crate::terminal;
 use replicamq_transport::clock;
@@ -150,11 +150,11 @@ async fn list(args: &ListArgs) -> anyhow::Result<Vec<String>> {
 }
 
 async fn create(args: CreateArgs) -> anyhow::Result<()> {
-    let name = args.name;
+    let name = args.name.trim().to_owned();
     let request = CreateDurableRequest {
-        client_id: args.client_id,
+        client_id: args.client_id.trim().to_owned(),
         name: name.clone(),
-        topic: named(DestinationKind::Topic, &args.topic)?.1,
+        topic: typed(DestinationKind::Topic, &args.topic)?.1,
         selector: args.selector.unwrap_or_default(),
     };
     let created = call(&args.common.node.access()?, request, Client::create_durable).await?;
@@ -175,11 +175,9 @@ async fn delete(args: DeleteArgs) -> anyhow::Result<()> {
     let client = RetryingClient::new(node.access()?);
     let undo = Undo::plan(&client, (Some(&client_id), &name), None).await?;
     if !dry_run {
-        undo.confirm(
-            confirm,
-            (&format!("subscription {name} and its messages"), false),
-            client.access(),
-        )?;
+        let what = format!("subscription {name} and its messages");
+        undo.confirm(confirm, (&what, false), client.access())?;
+        undo.confirm_growth(confirm, &what, &client).await?;
     }
     let request = OperateRequest {
         queue: name.clone(),

@@ -18,7 +18,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::bail;
 use clap::Args;
-use replicamq_core::DestinationKind;
+use replicamq_core::{DestinationKind, split_address, typed_name};
 use serde::Serialize;
 
 pub(crate) use crate::status::Client;
@@ -55,21 +55,6 @@ impl Common {
     }
 }
 
-/// The name in `NAME`, `/KIND/NAME` or `KIND://NAME`, and the kind if there is a prefix.
-fn split_address(text: &str) -> (Option<DestinationKind>, &str) {
-    for kind in [DestinationKind::Queue, DestinationKind::Topic] {
-        for prefix in [
-            format!("/{}/", kind.as_str()),
-            format!("{}://", kind.as_str()),
-        ] {
-            if let Some(name) = text.strip_prefix(&prefix) {
-                return (Some(kind), name);
-            }
-        }
-    }
-    (None, text)
-}
-
 /// The kind and name for a request about a destination that must be of this kind.
 pub(crate) fn named(kind: DestinationKind, text: &str) -> anyhow::Result<(String, String)> {
     match split_address(text) {
@@ -78,6 +63,12 @@ pub(crate) fn named(kind: DestinationKind, text: &str) -> anyhow::Result<(String
         }
         (_, name) => Ok((kind.as_str().to_owned(), name.to_owned())),
     }
+}
+
+/// Like [`named`], for a destination that the request may create.
+pub(crate) fn typed(kind: DestinationKind, text: &str) -> anyhow::Result<(String, String)> {
+    let (kind_name, _) = named(kind, text.trim())?;
+    Ok((kind_name, typed_name(kind, text)?.to_owned()))
 }
 
 /// A table, or the sentence `empty` if there are no rows.

@@ -43,7 +43,7 @@ Examples:
     Show(Target),
     /// Create a queue.
     ///
-    /// Like any queue, it is deleted again when it has been empty and unused for the `forget_after` of its policy.
+    /// It stays while it is empty and unused, unless a policy sets `forget_after` for it.
     #[command(after_help = "\
 Examples:
   replicamq queue create orders")]
@@ -152,8 +152,8 @@ struct CopyArgs {
 
 /// Send dead letters back to their original destinations, or end the redelivery delay of a message.
 ///
-/// Each dead letter is sent as a new message to the destination in its original-destination header. A message from a durable
-/// subscription goes to the topic, and so to all of its subscribers. Messages without the header are skipped.
+/// Each dead letter is sent as a new message to the destination in its original-destination header. A message from a topic
+/// returns only to the subscription in which it failed. Messages without the header, or whose subscription is gone, are skipped.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:
@@ -243,12 +243,12 @@ pub async fn queue(args: QueueArgs) -> anyhow::Result<()> {
         ),
         Command::Move(args) => {
             let work = match args.to {
-                Some(to) => Work::moving(args.queue, to, &args.chosen),
+                Some(to) => Work::moving(args.queue, &to, &args.chosen),
                 None => Work::dead_letter(args.queue, &args.chosen, args.close_connection),
             };
             (work, args.node)
         }
-        Command::Copy(args) => (Work::copying(args.queue, args.to, &args.chosen), args.node),
+        Command::Copy(args) => (Work::copying(args.queue, &args.to, &args.chosen), args.node),
         Command::Retry(args) if args.now => (Work::retry_now(args.queue, &args.chosen), args.node),
         Command::Retry(args) => (Work::retry(args.queue, &args.chosen), args.node),
         Command::Pause(args) => (Work::pause(args.queue), args.node),

@@ -64,8 +64,7 @@ pub struct StatusArgs {
         long,
         value_name = "TIME",
         num_args = 0..=1,
-        default_missing_value = "1s"
-    )]
+        default_missing_value = "1s", value_parser = replicamq_config::parse_duration)]
     watch: Option<Interval>,
 }
 

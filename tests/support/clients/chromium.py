@@ -69,6 +69,15 @@ class Console:
         with self.page.expect_navigation():
             self.control(label, within).click()
 
+    def submit(self, label: str) -> str:
+        """Submits the Send form or an editor, and returns the outcome."""
+        self.page.evaluate("document.getElementById('outcome')?.remove()")
+        self.control(label).click()
+        return self.outcome()
+
+    def outcome(self) -> str:
+        return " ".join(self.page.locator("#outcome > div").inner_text().split())
+
     def row(self, text: str) -> Locator:
         return self.page.locator("tbody tr", has_text=text)
 
@@ -82,4 +91,4 @@ class Console:
     def confirm(self) -> str:
         with self.page.expect_navigation():
             self.page.locator("#prompt button").click()
-        return " ".join(self.page.locator("#outcome > div").inner_text().split())
+        return self.outcome()

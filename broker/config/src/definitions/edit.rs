@@ -114,3 +114,21 @@ impl Definitions {
         index.ok_or_else(|| EditError::NotFound(format!("there is no {} {name:?}", kind.name)))
     }
 }
+
+/// Adds a name to `disabled_users` in the JSON form of the settings, or removes it.
+pub fn with_disabled_user(settings: &str, name: &str, is_disabled: bool) -> Result<String, String> {
+    const KEY: &str = "disabled_users";
+    let invalid = |error: serde_json::Error| error.to_string();
+    let mut settings: serde_json::Map<_, _> = serde_json::from_str(settings).map_err(invalid)?;
+    let listed = settings.remove(KEY).map(serde_json::from_value).transpose();
+    let mut names: BTreeSet<String> = listed.map_err(invalid)?.unwrap_or_default();
+    if is_disabled {
+        names.insert(name.to_owned());
+    } else if !names.remove(name) {
+        return Err(format!("the user {name} is not disabled"));
+    }
+    if !names.is_empty() {
+        settings.insert(KEY.to_owned(), Vec::from_iter(names).into());
+    }
+    Ok(serde_json::Value::Object(settings).to_string())
+}

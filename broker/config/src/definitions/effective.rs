@@ -2,6 +2,8 @@
 
 use replicamq_core::quota::Quotas;
 use replicamq_core::{Permissions, Policies};
+use std::collections::BTreeSet;
+
 use serde::de::DeserializeOwned;
 
 use super::entry::{Entry, Fields, fields_of};
@@ -111,6 +113,10 @@ impl Definitions {
         self.requires_login() || self.waives_login()
     }
 
+    pub fn disabled_users(&self) -> BTreeSet<String> {
+        self.settings.list("disabled_users").collect()
+    }
+
     fn allows(&self, source: &str) -> bool {
         self.settings
             .list("identity_sources")
@@ -144,7 +150,7 @@ impl Definitions {
         let mut authentication = Authentication {
             is_forced: self.requires_login() || own.is_forced && !self.waives_login(),
             is_waived: self.waives_login() || own.is_waived && !self.requires_login(),
-            disabled_users: self.settings.list("disabled_users").collect(),
+            disabled_users: self.disabled_users(),
             users: self.accounts(UserKind::Client),
             memberships: memberships(UserKind::Client),
             certificate_memberships: memberships(UserKind::Certificate),

@@ -112,18 +112,15 @@ impl<'a> Address<'a> {
         usual: DestinationKind,
         name_bytes_max: usize,
     ) -> Result<Self, Refusal> {
-        let known = PREFIXES
-            .iter()
-            .find_map(|(prefix, kind)| text.strip_prefix(prefix).map(|name| (*kind, name)));
-        let (kind, name) = match known {
-            Some(parsed) => parsed,
-            None if text.starts_with('/') => {
+        let (kind, name) = match split_address(text) {
+            (Some(kind), name) => (kind, name),
+            (None, _) if text.starts_with('/') => {
                 return Err(invalid(text, "the prefix is unknown"));
             }
-            None if text.contains("://") => {
+            (None, _) if text.contains("://") => {
                 return Err(invalid(text, "the scheme before :// is unknown"));
             }
-            None => (usual, text),
+            (None, _) => (usual, text),
         };
         if name.is_empty() {
             return Err(invalid(text, "the name is empty"));
@@ -166,6 +163,27 @@ pub fn trim_address(text: &str) -> Cow<'_, str> {
     }
 }
 
+/// The name in `NAME`, `/KIND/NAME` or `KIND://NAME`, and the kind if there is a prefix.
+pub fn split_address(text: &str) -> (Option<DestinationKind>, &str) {
+    let mut prefixes = PREFIXES.iter();
+    let found = prefixes.find_map(|(prefix, kind)| Some((Some(*kind), text.strip_prefix(prefix)?)));
+    found.unwrap_or((None, text))
+}
+
+/// The name of the queue or topic that an operator means with this text. It is the one that a client would reach.
+pub fn typed_name(kind: DestinationKind, text: &str) -> Result<&str, Refusal> {
+    let (prefix, name) = split_address(text.trim());
+    match (prefix.filter(|it| *it != kind), name.trim_start()) {
+        (Some(DestinationKind::Queue), _) => Err(invalid(text, "it names a queue, not a topic")),
+        (Some(DestinationKind::Topic), _) => Err(invalid(text, "it names a topic, not a queue")),
+        (None, "") => Err(invalid(text, "the name is empty")),
+        (None, name) if split_address(name).0.is_some() => {
+            Err(invalid(text, "it has two prefixes"))
+        }
+        (None, name) => Ok(name),
+    }
+}
+
 impl fmt::Display for Address<'_> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "/{}/{}", self.kind.as_str(), self.name)
@@ -201,6 +219,30 @@ mod tests {
         assert_eq!(parsed("a.b"), Ok((DestinationKind::Queue, "a.b")));
         assert_eq!(parsed("/topic/a"), Ok((DestinationKind::Topic, "a")));
         assert_eq!(parsed("topic://a/b"), Ok((DestinationKind::Topic, "a/b")));
+    }
+
+    #[test]
+    fn a_typed_name_is_trimmed_and_loses_the_prefix_of_its_kind() {
+        let queue = |text| typed_name(DestinationKind::Queue, text).ok();
+        for text in [
+            "a b",
+            " a b\t",
+            "a b\u{a0}",
+            "/queue/a b",
+            " queue:// a b\r\n",
+        ] {
+            assert_eq!(queue(text), Some("a b"), "{text:?}");
+        }
+        for text in [
+            "",
+            " ",
+            "/queue/ ",
+            "/topic/a",
+            "topic://a",
+            "queue:///queue/a",
+        ] {
+            assert_eq!(queue(text), None, "{text:?}");
+        }
     }
 
     #[test]

@@ -449,6 +449,11 @@ pub enum Stall {
     NoConsumer {
         messages: u64,
     },
+    /// There is no consumer, and those of this remote broker took messages until its last bridge closed.
+    BridgeLost {
+        broker: String,
+        messages: u64,
+    },
     /// The policy delays the first delivery until more consumers have subscribed.
     AwaitingConsumers,
     /// Every consumer that could take a waiting message is at its prefetch limit. This is one of `consumers`.

@@ -46,8 +46,8 @@ pub struct Operator {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Restorable {
     pub messages: u64,
+    /// In a prediction, a lower bound.
     pub restorable: u64,
-    pub is_estimate: bool,
     /// The reason if it is not everything.
     pub limit: &'static str,
     /// 0 if no bodies are kept.
@@ -151,6 +151,7 @@ pub fn ids(message: &Message) -> impl Iterator<Item = Cow<'_, str>> {
         view.header(REPLAY_OF),
         view.header(ORIGINAL_ID),
         view.group_id().filter(|it| !it.is_empty()),
+        (message.origin.as_ref().map(|it| &*it.scheduled_id)).filter(|it| !it.is_empty()),
     ];
     let texts = texts.into_iter().flatten().map(Cow::Borrowed);
     texts.chain(duplicate_key(message))

@@ -239,6 +239,10 @@ pub struct PeerStatus {
     pub durables: u64,
     /// The messages that have been collected for those.
     pub collected: u64,
+    /// When its last bridge closed; 0 if it has one, or if that is unknown.
+    pub lost_ms: u64,
+    /// The messages that wait without a consumer in the queues from which it consumed until then.
+    pub stranded: u64,
     /// Demand changes that it announced, and that were announced to it.
     pub demand_received: u64,
     pub demand_sent: u64,

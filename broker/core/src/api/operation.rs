@@ -21,10 +21,24 @@ pub struct Operation {
     pub from: u64,
     /// Where to end; 0 at first: with what is in the queue now.
     pub to: u64,
+    /// Identifies the queue to which the positions belong; 0 at first. Once it is set, `to` applies even if it is 0.
+    pub queue_id: u64,
     /// To so many messages at most.
     pub messages_max: u64,
     /// Only count them.
     pub dry_run: bool,
+}
+
+impl Operation {
+    /// Ends a new operation at `next`, the present end of the queue. The range of an earlier queue of that name is empty.
+    pub(crate) fn fix_range(&mut self, queue_id: u64, next: u64) {
+        match self.queue_id {
+            0 if self.to == 0 => self.to = next,
+            given if given != 0 && given != queue_id => self.to = 0,
+            _ => {}
+        }
+        (self.from, self.queue_id) = (self.from.min(self.to), queue_id);
+    }
 }
 
 /// What an operator may do.
@@ -88,6 +102,8 @@ pub struct Progress {
     pub from: u64,
     /// As in [`Operation`], to go on.
     pub to: u64,
+    /// As in [`Operation`], to go on.
+    pub queue_id: u64,
     /// There is nothing to go on with.
     pub is_done: bool,
 }
@@ -107,6 +123,7 @@ impl Progress {
         Self {
             from: end,
             to: operation.to,
+            queue_id: operation.queue_id,
             is_done: end >= operation.to,
             ..Self::default()
         }

@@ -10,6 +10,7 @@
 mod announce;
 mod copies;
 mod demand;
+pub(super) mod lost;
 mod operate;
 mod peer;
 mod receive;
@@ -145,6 +146,7 @@ impl Broker {
             return;
         };
         self.network.peers[link.peer].links.remove(&connection);
+        lost::record_closing(self, &link);
         self.drop_demand_of(connection, &link);
         let network = &mut self.network;
         for key in &network.peers[link.peer].streams {

@@ -7,6 +7,7 @@ pub(super) mod discard;
 pub(super) mod dispatch;
 pub(super) mod drain;
 pub(super) mod expiry;
+mod failed_for;
 pub(super) mod fan_out;
 pub(super) mod gather;
 pub(super) mod grouped;

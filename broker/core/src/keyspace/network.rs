@@ -40,6 +40,15 @@ pub(crate) struct PeerRecord {
     /// earlier release holds messages under the plain names, and so keeps those.
     #[prost(bool, tag = "8")]
     pub(crate) qualifies_names: bool,
+    /// It has had a bridge, and no operator has released it since. Releases up to 0.5.0 drop this field and the next two.
+    #[prost(bool, tag = "9")]
+    pub(crate) is_expected: bool,
+    /// When its last bridge closed; 0 while it has one, or if the master failed meanwhile.
+    #[prost(uint64, tag = "10")]
+    pub(crate) lost_ms: u64,
+    /// The queues and wildcards from which it consumed until then.
+    #[prost(string, repeated, tag = "11")]
+    pub(crate) lost_queues: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Eq, prost::Message)]

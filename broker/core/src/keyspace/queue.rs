@@ -53,6 +53,9 @@ pub(crate) struct Record {
     /// None of its stored messages expires, so a new master need not read them. Releases up to 0.5.0 drop this field.
     #[prost(bool, tag = "13")]
     pub(crate) never_expires: bool,
+    /// An operator created it, so it stays while it is unused. Releases up to 0.5.0 drop this field.
+    #[prost(bool, tag = "14")]
+    pub(crate) is_provisioned: bool,
 }
 
 /// Where the persistent messages of one priority are, so that nobody has to look for them.
@@ -187,7 +190,7 @@ mod tests {
         fn round_trip(queue: u32, name in ".*", head: u32, live: u32, depth: u32, bytes: u32, is_paused: bool) {
             let next_sequence = u64::from(head) + u64::from(live);
             let (head, depth) = (u64::from(head), u64::from(depth));
-            let record = Record { is_mqtt: is_paused, never_expires: is_paused,
+            let record = Record { is_provisioned: is_paused, is_mqtt: is_paused, never_expires: is_paused,
                 quota_accounts: vec![name.clone()],
                 name,
                 next_sequence,

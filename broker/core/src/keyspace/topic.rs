@@ -29,6 +29,9 @@ pub(crate) struct Record {
     /// The accounts whose quotas it counts toward. Releases before 0.3.0 drop this field.
     #[prost(string, repeated, tag = "6")]
     pub(crate) quota_accounts: Vec<String>,
+    /// An operator created it, so it stays while it is unused. Releases up to 0.5.0 drop this field.
+    #[prost(bool, tag = "7")]
+    pub(crate) is_provisioned: bool,
 }
 
 impl Record {
@@ -84,7 +87,7 @@ mod tests {
     proptest! {
         #[test]
         fn round_trip(topic: u32, name in ".*", trimmed: u32, more: u32, bytes: u32) {
-            let record = Record {
+            let record = Record { is_provisioned: trimmed % 2 == 0,
                 quota_accounts: vec![name.clone()],
                 name,
                 next_sequence: u64::from(trimmed) + u64::from(more),

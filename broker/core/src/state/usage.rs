@@ -12,6 +12,8 @@ pub(crate) struct Usage {
     pub(crate) dispatched: u64,
     /// A reset leaves these unchanged.
     pub(crate) removed: RemovalCounts,
+    /// The stored size of the largest message that has arrived under this master. A reset leaves it unchanged.
+    pub(crate) largest_bytes: u64,
     /// Allocated on first use, which most destinations never see.
     rare: Option<Box<RareUsage>>,
 }
@@ -47,6 +49,7 @@ impl Usage {
     pub(crate) fn reset(&mut self, baseline: Baseline) {
         *self = Self {
             removed: std::mem::take(&mut self.removed),
+            largest_bytes: self.largest_bytes,
             ..Self::default()
         };
         self.rare_mut().baseline = baseline;
@@ -56,6 +59,11 @@ impl Usage {
     pub(crate) fn record_size(&mut self, broker: &mut Self, bytes: usize) {
         record(&mut self.message_bytes, bytes as u64);
         record(&mut broker.message_bytes, bytes as u64);
+        self.note_size(bytes);
+    }
+
+    pub(crate) fn note_size(&mut self, bytes: usize) {
+        self.largest_bytes = self.largest_bytes.max(bytes as u64);
     }
 }
 

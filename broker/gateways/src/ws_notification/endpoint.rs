@@ -65,10 +65,11 @@ impl From<LoginError> for Refusal {
     fn from(error: LoginError) -> Self {
         let reason = error.to_string();
         match error {
-            LoginError::Denied => Self::new(StatusCode::UNAUTHORIZED, reason).with(
-                header::WWW_AUTHENTICATE,
-                r#"Basic realm="ReplicaMQ", charset="UTF-8""#,
-            ),
+            LoginError::Denied | LoginError::NoRole => Self::new(StatusCode::UNAUTHORIZED, reason)
+                .with(
+                    header::WWW_AUTHENTICATE,
+                    r#"Basic realm="ReplicaMQ", charset="UTF-8""#,
+                ),
             LoginError::Throttled(time) => Self {
                 header: Some((header::RETRY_AFTER, time.as_secs().max(1).into())),
                 ..Self::new(StatusCode::TOO_MANY_REQUESTS, reason)

@@ -139,7 +139,11 @@ async fn create_durable(
     Auth(admin): Auth,
     Payload(request): Payload<CreateDurableRequest>,
 ) -> Answer<Affected> {
-    Ok(Json(admin.create_durable(request).await?))
+    Ok(Json(
+        admin
+            .create_durable(crate::typed::subscription(request)?)
+            .await?,
+    ))
 }
 
 #[derive(Debug, Deserialize, IntoParams)]

@@ -13,9 +13,9 @@ use utoipa_axum::routes;
 
 use super::Answer;
 use super::extract::{Nothing, Params, Payload, Segments, page_size};
-use crate::App;
 use crate::error::HttpError;
 use crate::guard::Auth;
+use crate::{App, typed};
 
 /// The largest request that sends a message.
 const SEND_BYTES_MAX: usize = 24 << 20;
@@ -88,7 +88,7 @@ macro_rules! kind {
                 responses((status = OK, description = "It exists", body = Affected)),
             )]
             async fn $create(Auth(admin): Auth, Segments(name): Segments<String>, _: Payload<Nothing>) -> Answer<Affected> {
-                Ok(Json(admin.create_destination(named(name)).await?))
+                Ok(Json(admin.create_destination(typed::destination($kind, &name)?).await?))
             }
 
             /// Delete it with its messages (role admin).
@@ -122,7 +122,11 @@ macro_rules! kind {
                 Segments(name): Segments<String>,
                 Payload(request): Payload<SendRequest>,
             ) -> Answer<SendResponse> {
-                Ok(Json(admin.send(addressed(request, named(name))?).await?))
+                let mut request = addressed(request, named(name))?;
+                if typed::unusual(&admin, $kind, &request.name).await.is_none() {
+                    request.name = typed::destination($kind, &request.name)?.name;
+                }
+                Ok(Json(admin.send(request).await?))
             }
         }
     };

@@ -3,6 +3,7 @@
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::Response;
+use replicamq_core::trim_address;
 use replicamq_proto::admin::v1::{
     BrowseRequest, BrowseResponse, DeadLettersRequest, DeadLettersResponse, MessageDetail,
     MessageLocator, OperateRequest, QueueAction,
@@ -216,7 +217,7 @@ async fn operate(
     let request = OperateRequest {
         queue,
         action: action.into(),
-        to: selection.to,
+        to: trim_address(&selection.to).into_owned(),
         selector: selection.selector,
         messages_max: selection.limit.unwrap_or(u64::MAX),
         dry_run: selection.dry_run,

@@ -6,19 +6,23 @@ use replicamq_proto::admin::v1 as wire;
 use replicamq_proto::steps::new_operation_number;
 
 use super::bulk::Progress;
+use super::confirmed::Confirmed;
 use super::history::undo;
 use super::link::{Link, Params};
 use super::outcome::Outcome;
 use super::page::Reply;
 use super::prompt::{self, Action, Prompt};
-use super::{Context, backlog, destinations, format, messages, mqtt, text, waiting};
+use super::{Context, backlog, destinations, format, messages, mqtt, text, transfer, waiting};
 use crate::error::HttpError;
+use crate::typed;
+
+type Done = Result<(Outcome, Link), HttpError>;
 
 pub(super) async fn submit(cx: &Context, form: &Params) -> Result<Reply, HttpError> {
     let action = Action::requested(cx)?;
     let mut prompt = Prompt::new(cx, action, form);
     let back = Link::local(cx.here.get("back"));
-    let kind = prompt::kind(cx);
+    let mut has_grown = false;
     let result = match action.name {
         _ if form.has("stop", "1") => {
             let outcome = Progress::of(form).outcome(cx, form).await;
@@ -42,57 +46,88 @@ pub(super) async fn submit(cx: &Context, form: &Params) -> Result<Reply, HttpErr
                 }
             }
         }
-        "purge-durable" => backlog::purge(cx).await.map(|outcome| (outcome, back)),
-        "retry-now" | "dead-letter" => waiting::act(cx).await.map(|outcome| (outcome, back)),
-        "reload" => reload(cx).await.map(|outcome| (outcome, back)),
-        "delete-destination" if kind == "queue" => {
-            delete(cx, false).await.map(|it| (it, Link::to("queues")))
-        }
-        "delete-durable" => delete(cx, true).await.map(|outcome| (outcome, back)),
-        name => {
-            let next = match name {
-                "create" => Link::named(kind, form.get("name")),
-                "delete-destination" => Link::to(&format!("{kind}s")),
-                _ => back,
-            };
-            let report = match name {
-                "create" | "delete-destination" | "pause" | "resume" => {
-                    on_destination(cx, name, form).await
-                }
-                "create-durable" => create_durable(cx, form).await,
-                "delete-session" => mqtt::delete_session(cx).await,
-                "delete-retained" => mqtt::delete_retained(cx).await,
-                _ => on_broker(cx, name).await,
-            };
-            let done = report.map(|report| (Outcome::new(true, report), next));
-            done.map_err(HttpError::from)
-        }
+        name => match prompt.confirmed.growth(cx).await {
+            Ok(0) => perform(cx, name, form, back).await,
+            Ok(growth) => {
+                has_grown = true;
+                let arrived = format::counted(growth, "more message");
+                let reason = format!(
+                    "nothing was deleted, because {arrived} arrived after you were asked. If you confirm again, any that still arrive are deleted too"
+                );
+                Err(HttpError::new(StatusCode::CONFLICT, reason))
+            }
+            Err(error) => Err(error),
+        },
     };
-    Ok(match result {
-        Ok((outcome, next)) => Reply::Done(outcome, next),
-        Err(error) => {
-            prompt.error = text::sentence(&error.message);
-            let mut page = prompt.page();
-            page.status = error.status;
-            Reply::Page(page)
-        }
-    })
+    let error = match result {
+        Ok((outcome, next)) => return Ok(Reply::Done(outcome, next)),
+        Err(error) => error,
+    };
+    // If this fails too, the form keeps the limits that it had.
+    drop(prompt.look_up().await);
+    // A busy subject could otherwise never be deleted.
+    prompt.confirmed.size.take_if(|_| has_grown);
+    prompt.error = text::sentence(&error.message);
+    let mut page = prompt.page();
+    page.status = error.status;
+    Ok(Reply::Page(page))
 }
 
-async fn on_destination(cx: &Context, action: &str, form: &Params) -> Result<String, AdminError> {
+/// Performs an action that takes one request.
+async fn perform(cx: &Context, action: &str, form: &Params, back: Link) -> Done {
+    let kind = prompt::kind(cx);
+    let (report, next) = match action {
+        "purge-durable" | "delete-durable" => return Ok((remove(cx, action, form).await?, back)),
+        "delete-destination" if kind == "queue" => {
+            return Ok((remove(cx, action, form).await?, Link::to("queues")));
+        }
+        "retry-now" | "dead-letter" => return Ok((waiting::act(cx).await?, back)),
+        "reload" => return Ok((reload(cx).await?, back)),
+        "transfer" => return Ok((transfer::run(cx).await?, back)),
+        "create" => create(cx, kind, form).await?,
+        "delete-destination" => (on_destination(cx, action).await?, Link::to("topics")),
+        "pause" | "resume" => (on_destination(cx, action).await?, back),
+        "create-durable" => (create_durable(cx, form).await?, back),
+        "delete-session" => (mqtt::delete_session(cx).await?, back),
+        "delete-retained" => (mqtt::delete_retained(cx).await?, back),
+        _ => (on_broker(cx, action).await?, back),
+    };
+    Ok((Outcome::new(true, report), next))
+}
+
+async fn create(cx: &Context, kind: &str, form: &Params) -> Result<(String, Link), HttpError> {
+    let request = typed::destination(kind, form.get("name"))?;
+    let name = request.name.clone();
+    let report = match cx.admin.create_destination(request).await?.count {
+        0 => format!("The {kind} {name} already exists."),
+        _ => format!("Created the {kind} {name}."),
+    };
+    Ok((report, Link::named(kind, &name)))
+}
+
+/// Runs a deletion that history records. If the master is lost, the outcome still has the link that undoes it.
+async fn remove(cx: &Context, action: &str, form: &Params) -> Result<Outcome, HttpError> {
+    let operation = new_operation_number();
+    let result = match action {
+        "purge-durable" => backlog::purge(cx, Confirmed::of(form), operation).await,
+        _ => delete(cx, action == "delete-durable", operation).await,
+    };
+    match result {
+        Err(error) if error.status == StatusCode::SERVICE_UNAVAILABLE => {
+            let outcome = Outcome::new(false, text::sentence(&error.message));
+            Ok(undo::offer(cx, outcome, operation, 0).await)
+        }
+        result => result,
+    }
+}
+
+async fn on_destination(cx: &Context, action: &str) -> Result<String, AdminError> {
     let (kind, name) = (prompt::kind(cx), cx.here.get("name"));
     let named = |name: &str| wire::DestinationRequest {
         kind: kind.to_owned(),
         name: name.to_owned(),
     };
     let (change, verb) = match action {
-        "create" => {
-            let name = form.get("name");
-            return match cx.admin.create_destination(named(name)).await?.count {
-                0 => Ok(format!("The {kind} {name} already exists.")),
-                _ => Ok(format!("Created the {kind} {name}.")),
-            };
-        }
         "delete-destination" => {
             let deleted = cx.admin.delete_destination(named(name)).await?;
             let count = format::counted(deleted.count, "message");
@@ -110,14 +145,14 @@ async fn on_destination(cx: &Context, action: &str, form: &Params) -> Result<Str
     Ok(format!("{verb} the queue {name}."))
 }
 
-async fn create_durable(cx: &Context, form: &Params) -> Result<String, AdminError> {
-    let name = form.get("name");
-    let request = wire::CreateDurableRequest {
+async fn create_durable(cx: &Context, form: &Params) -> Result<String, HttpError> {
+    let request = typed::subscription(wire::CreateDurableRequest {
         client_id: form.get("client_id").to_owned(),
-        name: name.to_owned(),
+        name: form.get("name").to_owned(),
         topic: form.get("topic").to_owned(),
         selector: form.get("selector").to_owned(),
-    };
+    })?;
+    let name = request.name.clone();
     match cx.admin.create_durable(request).await?.count {
         0 => Ok(format!("The subscription {name} already exists.")),
         _ => Ok(format!("Created the subscription {name}.")),
@@ -125,8 +160,8 @@ async fn create_durable(cx: &Context, form: &Params) -> Result<String, AdminErro
 }
 
 /// Deletes a queue or a durable subscription.
-async fn delete(cx: &Context, is_durable: bool) -> Result<Outcome, HttpError> {
-    let (name, operation) = (cx.here.get("name"), new_operation_number());
+async fn delete(cx: &Context, is_durable: bool, operation: u64) -> Result<Outcome, HttpError> {
+    let name = cx.here.get("name");
     let (kind, queue, action) = if is_durable {
         (
             "subscription",
@@ -173,16 +208,6 @@ async fn on_broker(cx: &Context, action: &str) -> Result<String, AdminError> {
             };
             let count = cx.admin.release_peer(request).await?.count;
             Ok(format!("Released {}.", format::counted(count, "message")))
-        }
-        "transfer" => {
-            let request = wire::TransferRequest {
-                to: get("to"),
-                ..Default::default()
-            };
-            let wire::TransferResponse { from, to, .. } = cx.admin.transfer(request).await?;
-            Ok(format!(
-                "Began to transfer the master role from {from} to {to}."
-            ))
         }
         _ if get("xid").is_empty() => Err(AdminError::Invalid("no transaction is named".into())),
         decision => {

@@ -2,8 +2,8 @@
 
 use askama::Template;
 use replicamq_proto::admin::v1 as wire;
-use replicamq_proto::steps::new_operation_number;
 
+use super::confirmed::Confirmed;
 use super::history::undo;
 use super::link::Link;
 use super::messages::{PREVIEW_BYTES, or_refusal};
@@ -50,8 +50,12 @@ pub(super) async fn list(cx: &Context) -> Result<Page, HttpError> {
 }
 
 /// The number of messages that the purge would delete, as text, and as a number if it is known.
-pub(super) async fn estimate(cx: &Context) -> Result<(String, Option<u64>), HttpError> {
+pub(super) async fn estimate(
+    cx: &Context,
+    confirmed: &mut Confirmed,
+) -> Result<(String, Option<u64>), HttpError> {
     let counted = cx.admin.purge_durable(purge_request(cx, true)).await?;
+    confirmed.arrived_by_ms = Some(counted.began_ms);
     let prefix = if counted.next.is_empty() {
         ""
     } else {
@@ -61,9 +65,16 @@ pub(super) async fn estimate(cx: &Context) -> Result<(String, Option<u64>), Http
     Ok((format!("{prefix}{}", format::count(counted.count)), known))
 }
 
-pub(super) async fn purge(cx: &Context) -> Result<Outcome, HttpError> {
-    let request = purge_request(cx, false);
-    let operation = request.operation;
+pub(super) async fn purge(
+    cx: &Context,
+    confirmed: Confirmed,
+    operation: u64,
+) -> Result<Outcome, HttpError> {
+    let request = wire::PurgeDurableRequest {
+        operation,
+        arrived_by_ms: confirmed.arrived_by_ms.unwrap_or(0),
+        ..purge_request(cx, false)
+    };
     let total = crate::purge::durable(&cx.admin, request).await?;
     let [deleted, skipped] =
         [total.count, total.in_flight].map(|count| format::counted(count, "message"));
@@ -85,7 +96,6 @@ fn purge_request(cx: &Context, dry_run: bool) -> wire::PurgeDurableRequest {
         name: get("name"),
         selector: get("selector"),
         dry_run,
-        from: String::new(),
-        operation: new_operation_number(),
+        ..Default::default()
     }
 }

@@ -5,10 +5,12 @@
 use std::time::Duration;
 
 use replicamq::host::AdminError;
+use replicamq_core::trim_address;
 use replicamq_proto::admin::v1 as wire;
 use replicamq_proto::steps::{Steps, new_operation_number};
 use replicamq_transport::clock;
 
+use super::confirmed::Confirmed;
 use super::history::undo;
 use super::link::Params;
 use super::outcome::Outcome;
@@ -39,6 +41,7 @@ impl Progress {
             homeless: form.number("homeless"),
             next: form.number("next"),
             end: form.number("end"),
+            queue_id: form.number("queue_id"),
             is_done: false,
         };
         Self {
@@ -50,13 +53,14 @@ impl Progress {
         }
     }
 
-    pub(super) fn fields(&self) -> [(&'static str, u64); 6] {
+    pub(super) fn fields(&self) -> [(&'static str, u64); 7] {
         [
             ("done", self.sums.done),
             ("in_flight", self.sums.in_flight),
             ("homeless", self.sums.homeless),
             ("next", self.sums.next),
             ("end", self.sums.end),
+            ("queue_id", self.sums.queue_id),
             ("operation", self.operation),
         ]
     }
@@ -93,7 +97,7 @@ impl Progress {
         time: Duration,
     ) -> Result<(), AdminError> {
         let deadline = clock::now() + time;
-        (request.next, request.end) = (self.sums.next, self.sums.end);
+        request.continue_after(&self.sums);
         let mut steps = Steps::new(request);
         steps.total = self.sums;
         let outcome = steps.run(|step| cx.admin.operate(step), |_| clock::now() < deadline);
@@ -119,7 +123,10 @@ impl Progress {
     }
 
     pub(super) async fn outcome(&self, cx: &Context, form: &Params) -> Outcome {
-        let (done, to) = (format::counted(self.sums.done, "message"), form.get("to"));
+        let (done, to) = (
+            format::counted(self.sums.done, "message"),
+            trim_address(form.get("to")),
+        );
         let mut lines = vec![match cx.here.get("do") {
             "move" => format!("Moved {done} to {to}."),
             "copy" => format!("Copied {done} to {to}."),
@@ -133,7 +140,7 @@ impl Progress {
                 if cx.is_team() {
                     "without a recipient, or without an origin in your team"
                 } else {
-                    "without a recorded origin or a recipient"
+                    "without a recorded origin, or whose recipient is gone"
                 },
             ),
             (self.missing, "that had already left the queue"),
@@ -155,7 +162,10 @@ impl Progress {
 }
 
 /// The number of messages that the request would affect: as text, and as a number if it is a known part of the queue.
-pub(super) async fn estimate(cx: &Context) -> Result<(String, Option<u64>), HttpError> {
+pub(super) async fn estimate(
+    cx: &Context,
+    confirmed: &mut Confirmed,
+) -> Result<(String, Option<u64>), HttpError> {
     let selected = selected(cx)?;
     if !selected.is_empty() {
         return Ok((
@@ -163,14 +173,21 @@ pub(super) async fn estimate(cx: &Context) -> Result<(String, Option<u64>), Http
             Some(selected.len() as u64),
         ));
     }
+    let mut request = request(cx, "");
+    // The range comes first, so that it has no message that the count lacks.
+    let range = cx.admin.operate(request.range_query()).await;
+    let (queue, _) = destinations::find(cx, "queue", cx.here.get("name")).await?;
+    let range = range?;
+    (confirmed.queue_id, confirmed.end) = (Some(range.queue_id), Some(range.end));
     if cx.here.get("selector").trim().is_empty() {
-        let (queue, _) = destinations::find(cx, "queue", cx.here.get("name")).await?;
         return Ok((format!("All {}", format::count(queue.depth)), None));
     }
-    let mut request = request(cx, "");
     request.set_action(wire::QueueAction::DeleteMessages);
     request.dry_run = true;
-    let mut counted = Progress::default();
+    let mut counted = Progress {
+        sums: range,
+        ..Progress::default()
+    };
     counted.run(cx, request, COUNT_TIME).await?;
     let prefix = if counted.sums.is_done {
         ""
@@ -206,7 +223,7 @@ fn request(cx: &Context, to: &str) -> wire::OperateRequest {
     wire::OperateRequest {
         queue: messages::address(cx),
         action: action.into(),
-        to: to.to_owned(),
+        to: trim_address(to).into_owned(),
         selector: cx.here.get("selector").to_owned(),
         messages_max: u64::MAX,
         ..Default::default()

@@ -214,8 +214,16 @@ fn subject(change: &wire::DefinitionChange) -> String {
     }
 }
 
-/// The trimmed lines of a text area. Commas separate nothing, because the names of LDAP groups contain them.
-fn names(text: &str) -> Vec<String> {
-    let names = text.lines().map(str::trim).filter(|name| !name.is_empty());
-    names.map(str::to_owned).collect()
+/// The names in a text area, which line ends and commas separate. A line stays whole if it is one of the `stored` names,
+/// or an LDAP name such as `cn=ops,dc=example`.
+fn names(text: &str, stored: &[String]) -> Vec<String> {
+    let split = |line: &'_ str| -> Vec<String> {
+        let is_whole = line.contains('=') || stored.iter().any(|it| it == line);
+        let parts = line.split(|it| it == ',' && !is_whole).map(str::trim);
+        parts
+            .filter(|it| !it.is_empty())
+            .map(str::to_owned)
+            .collect()
+    };
+    text.lines().map(str::trim).flat_map(split).collect()
 }

@@ -134,6 +134,23 @@ pub(super) async fn list(cx: &Context) -> Result<Page, HttpError> {
     ))
 }
 
+/// Says how the times of the filter were read.
+fn period(cx: &Context) -> String {
+    let filter = filter(cx).unwrap_or_default();
+    let ends = [("since", filter.since_ms), ("until", filter.until_ms)];
+    let ends = ends.into_iter().filter(|(_, ms)| *ms > 0);
+    let ends: Vec<_> = ends
+        .map(|(word, ms)| format!("{word} {}", format::instant(ms)))
+        .collect();
+    if ends.is_empty() {
+        return String::new();
+    }
+    format!(
+        "This shows the entries {}. A time without an offset, such as +02:00, is read as UTC.",
+        ends.join(" and ")
+    )
+}
+
 /// The parameter `at` selects one entry.
 fn filter(cx: &Context) -> Result<wire::HistoryFilter, HttpError> {
     let get = |key| cx.here.get(key).to_owned();

@@ -29,6 +29,11 @@ impl Params {
         pairs.map(|(_, value)| value.as_str()).collect()
     }
 
+    /// Every name and value, in order.
+    pub(super) fn texts(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().flat_map(|(name, value)| [&**name, &**value])
+    }
+
     pub(super) fn has(&self, key: &str, value: &str) -> bool {
         self.get(key) == value
     }

@@ -3,7 +3,7 @@
 use askama::Template;
 use axum::body::Bytes;
 use axum::extract::State;
-use axum::http::{HeaderMap, StatusCode, Uri, header};
+use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use axum::response::{Html, IntoResponse, Response};
 
 use super::link::{Link, Params};
@@ -24,17 +24,28 @@ struct Login<'a> {
 }
 
 /// Answers a browser that could not be authenticated.
-pub(super) fn demand(app: &App, wanted: &Link, error: &HttpError) -> Response {
+pub(super) fn demand(app: &App, wanted: &Link, method: &Method, error: &HttpError) -> Response {
     let next = wanted.to_string();
     if error.status == StatusCode::UNAUTHORIZED {
-        Link::to("login").with("next", next).redirect()
+        let unsent = if method.is_safe() { "" } else { "1" };
+        Link::to("login")
+            .with("next", next)
+            .with("unsent", unsent)
+            .redirect()
     } else {
         render(app, &next, "", Some(error))
     }
 }
 
 pub(super) async fn show(State(app): State<App>, uri: Uri) -> Response {
-    render(&app, Link::of(&uri).get("next"), "", None)
+    let here = Link::of(&uri);
+    let unsent =
+        "Your login had ended, so nothing was sent or changed. Log in, and submit the form again.";
+    let notice = here
+        .query
+        .has("unsent", "1")
+        .then(|| HttpError::new(StatusCode::OK, unsent));
+    render(&app, here.get("next"), "", notice.as_ref())
 }
 
 pub(super) async fn submit(

@@ -103,6 +103,12 @@ pub(super) async fn list(cx: &Context) -> Result<Page, HttpError> {
             "{shown} of {}",
             format::counted(destination.depth, "message")
         ),
+        _ if has_more || cx.here.query.number("from") > 0 => {
+            format!(
+                "{} on this page",
+                format::counted(shown, "matching message")
+            )
+        }
         _ => format::counted(shown, "matching message"),
     };
     let content = List {

@@ -18,7 +18,7 @@ const COOKIE: &str = "replicamq-outcome";
 /// Browsers drop a cookie of more than 4096 bytes, and Base64 adds a third.
 const JSON_BYTES_MAX: usize = 2_800;
 
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Outcome {
     /// Whether everything that was requested was done.
     pub(super) is_complete: bool,

@@ -139,6 +139,7 @@ fn help(problem: &wire::Problem) -> Option<(Link, &'static str)> {
         "bridge_failing"
         | "bridge_not_allowed"
         | "bridge_blocked"
+        | "bridge_lost"
         | "peer_unconfirmed"
         | "duplicate_broker_name" => ("network", "View network"),
         _ => return None,

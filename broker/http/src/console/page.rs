@@ -65,7 +65,7 @@ const SECTIONS: [(Section, &str, &str); 14] = [
     (Section::Network, "network", "Network"),
 ];
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Page {
     pub(super) status: StatusCode,
     pub(super) outcome: Option<Outcome>,
@@ -77,7 +77,7 @@ pub(super) struct Page {
     title: String,
     /// The script reloads the content periodically.
     is_live: bool,
-    content: String,
+    pub(super) content: String,
 }
 
 #[derive(Template)]

@@ -5,10 +5,11 @@ use replicamq::host::Role;
 use replicamq_proto::admin::v1 as wire;
 
 use super::bulk::{self, Progress};
+use super::confirmed::{self, Confirmed};
 use super::history::undo::{self, Prediction};
 use super::link::{Link, Params};
 use super::page::Page;
-use super::{Context, backlog, destinations, format, network, text, waiting};
+use super::{Context, backlog, format, mqtt, network, text, waiting};
 use crate::error::HttpError;
 
 #[derive(Debug)]
@@ -72,7 +73,7 @@ static ACTIONS: &[Action] = &[
         .asking(&[("name", "Name", true)]),
     plain("pause", "Pause queue", "Consumers receive nothing until the queue is resumed. Producers can still send."),
     plain("resume", "Resume queue", "Consumers receive messages again."),
-    plain("purge", "Purge queue", "This deletes every message, except those that consumers hold. It cannot be undone.")
+    plain("purge", "Purge queue", "This deletes the messages that are in the queue now, except those that consumers hold. It cannot be undone.")
         .destructive(),
     plain("delete-destination", "Delete", "This deletes the destination with all its messages. It cannot be undone.")
         .destructive().for_admins(),
@@ -80,7 +81,7 @@ static ACTIONS: &[Action] = &[
         .destructive(),
     plain("move", "Move messages", "The target is created if it does not exist.").asking(TARGET),
     plain("copy", "Copy messages", "The target is created if it does not exist.").asking(TARGET),
-    plain("retry", "Retry messages", "Each message returns to the destination that it was sent to."),
+    plain("retry", "Retry messages", "Each message returns to the queue or the subscription in which it failed."),
     plain("retry-now", "Retry now", "The message is delivered again without the rest of its delay."),
     plain("dead-letter", "Dead-letter message", "The message moves to the dead-letter queue, and its group continues without it. If you retry it from there, it joins the end of its group.")
         .destructive(),
@@ -108,7 +109,7 @@ static ACTIONS: &[Action] = &[
         .destructive().for_admins(),
     plain("transfer", "Transfer master", "Clients are disconnected and reconnect to the new master. Non-persistent messages are lost.")
         .destructive().for_admins(),
-    plain("release", "Release peer", "Stalled queue messages return to their queues, and stalled topic messages are discarded. A message that the peer did receive will then exist twice. A disconnected peer also loses its durable subscriptions here, with their messages.")
+    plain("release", "Release peer", "Stalled queue messages return to their queues, and stalled topic messages are discarded. A message that the peer did receive will then exist twice. A disconnected peer also loses its durable subscriptions here, with their messages, and is no longer listed.")
         .destructive().for_admins(),
     plain("reload", "Reload configuration", "Every node reads its users, rules, policies and log level again. A node with an invalid file changes nothing.")
         .for_admins(),
@@ -125,6 +126,7 @@ pub(super) struct Prompt<'a> {
     facts: Vec<(&'static str, String)>,
     pub(super) error: String,
     pub(super) progress: Option<Progress>,
+    pub(super) confirmed: Confirmed,
     explanation: String,
     /// A consequence to point out, such as deleted messages that history cannot restore.
     warning: String,
@@ -148,7 +150,8 @@ impl<'a> Prompt<'a> {
     pub(super) fn new(cx: &'a Context, action: &'static Action, form: &'a Params) -> Self {
         let is_topic = kind(cx) == "topic";
         let subject: &[(&str, &str)] = match action.name {
-            "create" | "create-durable" | "delete-jobs" | "reload" | "transfer" => &[],
+            "create" | "create-durable" | "delete-jobs" | "delete-retained" | "reload"
+            | "transfer" => &[],
             "close" => &[("Connection", "id")],
             "delete-durable" => &[("Client ID", "client_id"), ("Subscription", "name")],
             "purge-durable" => &[
@@ -157,7 +160,6 @@ impl<'a> Prompt<'a> {
                 ("Selector", "selector"),
             ],
             "delete-session" => &[("Client ID", "client_id")],
-            "delete-retained" => &[("Topic", "name")],
             "release" => &[("Broker ID", "name")],
             "delete-job" => &[("Job", "id")],
             "commit" | "rollback" | "forget" => &[("Transaction", "xid")],
@@ -179,6 +181,7 @@ impl<'a> Prompt<'a> {
             facts: facts.collect(),
             error: String::new(),
             progress: None,
+            confirmed: Confirmed::of(form),
             explanation: action.explanation.to_owned(),
             warning: String::new(),
         }
@@ -189,32 +192,43 @@ impl<'a> Prompt<'a> {
     }
 
     /// Adds the present state of the action's subject.
-    async fn look_up(&mut self) -> Result<(), HttpError> {
+    pub(super) async fn look_up(&mut self) -> Result<(), HttpError> {
+        let cx = self.cx;
+        let mut confirmed = Confirmed {
+            size: confirmed::size(cx).await?,
+            ..Confirmed::default()
+        };
+        let (messages, selected) = match self.action.name {
+            "purge" | "delete" | "move" | "copy" | "retry" => {
+                bulk::estimate(cx, &mut confirmed).await?
+            }
+            "purge-durable" => backlog::estimate(cx, &mut confirmed).await?,
+            _ => (confirmed.size.map(format::count).unwrap_or_default(), None),
+        };
+        self.describe_subject().await?;
+        self.facts.push(("Messages", messages));
+        self.confirmed = confirmed;
+        let undoing = match undo::predict(cx, selected).await {
+            None => return Ok(()),
+            Some(Prediction::Warning(warning)) => {
+                self.warning = warning;
+                "may be irreversible.".to_owned()
+            }
+            Some(Prediction::Complete(promise)) if self.action.name.ends_with("durable") => {
+                format!(
+                    "leaves them in history, from which they can be replayed to a queue. {promise}"
+                )
+            }
+            Some(Prediction::Complete(promise)) => format!("can be undone from history. {promise}"),
+        };
+        self.explanation = self.explanation.replace("cannot be undone.", &undoing);
+        Ok(())
+    }
+
+    async fn describe_subject(&mut self) -> Result<(), HttpError> {
         let (cx, name) = (self.cx, self.cx.here.get("name"));
-        let mut selected = None;
         match self.action.name {
-            "purge" | "delete-destination" => {
-                let (destination, _) = destinations::find(cx, kind(cx), name).await?;
-                let depth = format::count(destination.depth);
-                self.facts.push(("Messages", depth));
-            }
-            "delete" | "move" | "copy" | "retry" | "purge-durable" => {
-                let (text, count) = match self.action.name {
-                    "purge-durable" => backlog::estimate(cx).await?,
-                    _ => bulk::estimate(cx).await?,
-                };
-                self.facts.push(("Messages", text));
-                selected = count;
-            }
-            "delete-durable" => {
-                let (text, _) = backlog::estimate(cx).await?;
-                self.facts.push(("Messages", text));
-            }
-            "delete-jobs" => {
-                let totals = cx.admin.totals(wire::TotalsRequest {}).await?;
-                let scheduled = format::count(totals.scheduled);
-                self.facts.push(("Messages", scheduled));
-            }
+            "delete-retained" => self.facts.push(("Topic", mqtt::retained_topic(cx).await?)),
             "close" => {
                 let request = wire::ListConnectionsRequest {
                     search: cx.here.get("address").to_owned(),
@@ -245,18 +259,6 @@ impl<'a> Prompt<'a> {
             }
             _ => {}
         }
-        let undoing = match undo::predict(cx, selected).await {
-            None => return Ok(()),
-            Some(Prediction::Warning(warning)) => {
-                self.warning = warning;
-                "may be irreversible"
-            }
-            Some(Prediction::Complete) if self.action.name.ends_with("durable") => {
-                "leaves them in history, from which they can be replayed to a queue"
-            }
-            Some(Prediction::Complete) => "can be undone from history",
-        };
-        self.explanation = self.explanation.replace("cannot be undone", undoing);
         Ok(())
     }
 }

@@ -4,13 +4,16 @@ use askama::Template;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD as BASE64;
 use replicamq::host::Role;
+use replicamq_config::parse_duration;
+use replicamq_core::{split_address, trim_address};
 use replicamq_proto::admin::v1 as wire;
 
 use super::link::{Link, Params};
 use super::outcome::Outcome;
-use super::page::{Page, Section};
-use super::{Context, format, text};
+use super::page::{Page, Reply, Section};
+use super::{Context, format, submissions, text};
 use crate::error::HttpError;
+use crate::typed;
 
 const TYPES: [&str; 6] = ["string", "boolean", "int", "long", "float", "double"];
 
@@ -22,54 +25,65 @@ struct Compose<'a> {
     entries: Vec<wire::Property>,
     /// The page of the destination, after a message was sent to it.
     sent_to: Option<Link>,
+    /// The hidden field that identifies a submission.
+    once: String,
 }
 
 pub(super) fn show(cx: &Context) -> Result<Page, HttpError> {
     cx.admin.require(Role::Operator, "send", "a message")?;
     // A link may choose the destination, but not the content.
     let preset = Link::named("", cx.here.get("name")).with("kind", cx.here.get("kind"));
-    Ok(page(&preset.query, None))
+    Ok(page(&preset.query, None, submissions::field()))
+}
+
+pub(super) async fn submit(cx: &Context, form: &Params) -> Result<Reply, HttpError> {
+    cx.admin.require(Role::Operator, "send", form.get("name"))?;
+    let (report, destination) = send(cx, form).await?;
+    Ok(Reply::Done(Outcome::new(true, report), destination))
 }
 
 /// The form keeps its values, for a correction or for the next message.
-pub(super) async fn submit(cx: &Context, form: &Params) -> Result<Page, HttpError> {
-    cx.admin.require(Role::Operator, "send", form.get("name"))?;
-    Ok(match send(cx, form).await {
-        Ok((report, destination)) => {
-            let mut page = page(form, Some(destination));
-            page.outcome = Some(Outcome::new(true, report));
-            page
+pub(super) fn answer(
+    cx: &Context,
+    form: &Params,
+    sent: Result<Reply, HttpError>,
+) -> Result<Reply, HttpError> {
+    let (mut page, outcome) = match sent {
+        Ok(Reply::Done(outcome, destination)) => {
+            (page(form, Some(destination), submissions::field()), outcome)
         }
-        Err(error) => {
-            let mut page = page(form, None);
-            page.outcome = Some(Outcome::new(false, text::sentence(&error.message)));
+        Err(error) if cx.can_operate() => {
+            // The send may have taken effect, so the next attempt must count as the same one.
+            let mut page = page(form, None, submissions::same_field(form));
             page.status = error.status;
-            page
+            (page, Outcome::new(false, text::sentence(&error.message)))
         }
-    })
+        other => return other,
+    };
+    page.outcome = Some(outcome);
+    Ok(Reply::Page(page))
 }
 
-/// The kind and the name. A prefix such as `queue://` overrides the form's kind.
-fn destination(form: &Params) -> (&str, &str) {
-    let prefixes = [
-        ("queue", "/queue/"),
-        ("queue", "queue://"),
-        ("topic", "/topic/"),
-        ("topic", "topic://"),
-    ];
-    let name = form.get("name");
-    let mut prefixed = prefixes
-        .into_iter()
-        .filter_map(|(kind, prefix)| Some((kind, name.strip_prefix(prefix)?)));
-    prefixed.next().unwrap_or((form.get("kind"), name))
+/// A prefix such as `queue://` overrides the form's kind.
+async fn destination(cx: &Context, form: &Params) -> Result<wire::DestinationRequest, HttpError> {
+    let (kind, text) = (form.get("kind"), form.get("name"));
+    if let Some(exact) = typed::unusual(&cx.admin, kind, text).await {
+        return Ok(exact);
+    }
+    let (prefix, _) = split_address(text.trim());
+    typed::destination(prefix.map_or(kind, |it| it.as_str()), text)
 }
 
 async fn send(cx: &Context, form: &Params) -> Result<(String, Link), HttpError> {
     let field = |key| form.get(key).to_owned();
-    let (kind, name) = destination(form);
+    let wire::DestinationRequest { kind, name } = destination(cx, form).await?;
     let request = wire::SendRequest {
-        kind: kind.to_owned(),
-        name: name.to_owned(),
+        kind: kind.clone(),
+        name: name.clone(),
+        submission: submissions::key(cx, form)
+            .map(Vec::from)
+            .unwrap_or_default()
+            .into(),
         body: Some(body(form)?),
         properties: rows(form, "property"),
         persistent: Some(form.get("delivery") != "non-persistent"),
@@ -78,7 +92,7 @@ async fn send(cx: &Context, form: &Params) -> Result<(String, Link), HttpError> 
         time_to_live_ms: milliseconds(form.get("ttl"), "time to live")?,
         delay_ms: milliseconds(form.get("delay"), "delay")?,
         correlation_id: field("correlation_id"),
-        reply_to: field("reply_to"),
+        reply_to: trim_address(form.get("reply_to")).into_owned(),
         jms_type: field("jms_type"),
         group_id: field("group_id"),
     };
@@ -91,16 +105,17 @@ async fn send(cx: &Context, form: &Params) -> Result<(String, Link), HttpError> 
     }
     let page = if kind == "topic" { "topic" } else { "messages" };
     let report = format!("Sent 1 message to {name}, with the ID {id}.");
-    Ok((report, Link::named(page, name)))
+    Ok((report, Link::named(page, &name)))
 }
 
-fn page(form: &Params, sent_to: Option<Link>) -> Page {
+fn page(form: &Params, sent_to: Option<Link>, once: String) -> Page {
     let with_blank = |prefix| [rows(form, prefix), vec![wire::Property::default()]].concat();
     let content = Compose {
         form,
         properties: with_blank("property"),
         entries: with_blank("entry"),
         sent_to,
+        once,
     };
     Page::new(Some(Section::Send), "Send a message", &content)
 }
@@ -113,7 +128,9 @@ fn body(form: &Params) -> Result<wire::Body, HttpError> {
     match form.get("format") {
         "map" => body.entries = rows(form, "entry"),
         "bytes" => {
+            // The script submits the URL-safe alphabet, which form encoding does not inflate.
             let digits: String = form.get("data").split_ascii_whitespace().collect();
+            let digits = digits.replace('-', "+").replace('_', "/");
             let data = BASE64.decode(digits).map_err(|_| {
                 HttpError::bad_request("the body is not valid Base64: correct it, or choose a file")
             })?;
@@ -132,7 +149,7 @@ fn rows(form: &Params, prefix: &str) -> Vec<wire::Property> {
     let rows = rows.zip(column("value"));
     let filled = rows.filter(|((name, _), value)| !name.is_empty() || !value.is_empty());
     let properties = filled.map(|((name, kind), value)| wire::Property {
-        name: name.to_owned(),
+        name: name.trim().to_owned(),
         r#type: kind.to_owned(),
         value: value.to_owned(),
     });
@@ -140,13 +157,9 @@ fn rows(form: &Params, prefix: &str) -> Vec<wire::Property> {
 }
 
 fn milliseconds(text: &str, field: &str) -> Result<u64, HttpError> {
-    if matches!(text.trim(), "" | "0") {
+    if text.trim().is_empty() {
         return Ok(0);
     }
-    let duration = humantime::parse_duration(text.trim()).ok();
-    let ms = duration.and_then(|duration| duration.as_millis().try_into().ok());
-    ms.ok_or_else(|| {
-        let advice = "write a number with a unit, such as 30s, 5min or 2h";
-        HttpError::bad_request(format!("the {field} is not a duration: {advice}"))
-    })
+    let refused = |reason| HttpError::bad_request(format!("the {field} is invalid: {reason}"));
+    Ok(parse_duration(text).map_err(refused)?.as_ms())
 }

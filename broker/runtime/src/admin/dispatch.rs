@@ -2,8 +2,8 @@
 
 use std::any::Any;
 
-use futures::TryFutureExt;
 use futures::future::BoxFuture;
+use futures::{FutureExt, TryFutureExt};
 use replicamq_panics::{Scope, contain};
 use replicamq_proto::admin::v1::admin_client::AdminClient;
 use tonic::transport::Channel;
@@ -151,6 +151,16 @@ async fn answer<C: Call>(
         return Err(AdminError::NotMaster(master));
     }
     forward::<C>(admin, &master, request).await
+}
+
+impl AdminHandle {
+    /// Runs `work` to its end, even if the request that waits for it is cancelled.
+    pub async fn detach<T: Send + 'static>(
+        &self,
+        work: BoxFuture<'static, T>,
+    ) -> Result<T, AdminError> {
+        to_completion(Box::pin(work.map(Ok))).await
+    }
 }
 
 /// Runs `work` to its end, even if the returned future is dropped.

@@ -17,6 +17,8 @@ use crate::base::repeats::Repeats;
 /// The built-in user, whose password is the token, the generated password or `admin`.
 pub(super) const ADMIN: &str = "admin";
 
+const USERS_PENDING: &str = "this node cannot check passwords yet, because it waits for a master to send it the users: try again, or see `replicamq status`";
+
 #[derive(Debug)]
 pub(super) struct Guard {
     pub(super) authenticator: Arc<Authenticator>,
@@ -182,10 +184,15 @@ impl Guard {
                 certificate: None,
                 from: Some(source.address.ip()),
             };
-            let operator = self.authenticator.log_in_operator(&credentials).await?;
+            let operator = match self.authenticator.log_in_operator(&credentials).await {
+                Err(LoginError::Denied) if self.authenticator.awaits_users() => {
+                    return Err(LoginError::Unavailable(USERS_PENDING.to_owned()));
+                }
+                verified => verified?,
+            };
             self.caller(operator, source).ok_or_else(|| {
                 self.log_refusal(source, "denied a login: the console user has no role");
-                LoginError::Denied
+                LoginError::NoRole
             })
         })
     }

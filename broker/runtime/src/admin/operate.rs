@@ -181,6 +181,7 @@ fn operation(request: &wire::OperateRequest, operator: Operator) -> Result<Opera
         selector: request.selector.clone(),
         from: request.next,
         to: request.end,
+        queue_id: request.queue_id,
         messages_max: request.messages_max,
         dry_run: request.dry_run,
     })
@@ -194,5 +195,6 @@ fn response(progress: Progress) -> wire::OperateResponse {
         is_done: progress.is_done,
         next: progress.from,
         end: progress.to,
+        queue_id: progress.queue_id,
     }
 }

@@ -1,11 +1,15 @@
-//! Remembers which users were disabled, so that enabling a user does not revive earlier console sessions.
+//! Remembers which users were disabled, removed or given another password, so that undoing that change does not
+//! revive their earlier console sessions.
 //!
 //! Nothing is stored. A node that has missed a version of the definitions, or has restarted, must assume that the
 //! versions it has not seen disabled everyone.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+
+use replicamq_config::{Authentication, ListedPassword};
 
 use super::ldap::folded;
+use super::{Fingerprint, digest};
 
 /// Beyond this number of names, the history starts again.
 const NAMES_MAX: usize = 100_000;
@@ -17,14 +21,24 @@ pub(crate) struct Disablings {
     current: u64,
     /// The latest version in which each user was disabled, by a name that covers all spellings of an LDAP user.
     latest: BTreeMap<String, u64>,
+    /// Identifies the password with which each user logs in to the console under the current version.
+    passwords: BTreeMap<String, Fingerprint>,
 }
 
 impl Disablings {
-    pub(crate) fn of(version: u64, disabled: &BTreeSet<String>) -> Self {
+    pub(crate) fn of(version: u64, users: &Authentication) -> Self {
+        // A console user hides a messaging user of the same name.
+        let accounts = users.users.iter().chain(&users.console.users);
+        let passwords = accounts.map(|it| {
+            let (ListedPassword::Plain(secret) | ListedPassword::Hashed(secret)) = &it.password;
+            (it.name.clone(), digest(&[secret.reveal().as_bytes()]))
+        });
+        let disabled = &users.disabled_users;
         Self {
             first: version,
             current: version,
             latest: disabled.iter().map(|it| (folded(it), version)).collect(),
+            passwords: passwords.collect(),
         }
     }
 
@@ -33,6 +47,13 @@ impl Disablings {
         let follows = matches!(self.current.checked_sub(earlier.current), Some(0 | 1));
         if follows && earlier.latest.len() <= NAMES_MAX {
             self.first = earlier.first;
+            // A user who returns counts too, because this node may not have seen the removal.
+            let is_next = earlier.current > 0 && self.current > earlier.current;
+            for (user, password) in self.passwords.iter().filter(|_| is_next) {
+                if earlier.passwords.get(user) != Some(password) {
+                    self.latest.insert(folded(user), self.current);
+                }
+            }
             for (user, version) in &earlier.latest {
                 self.latest.entry(user.clone()).or_insert(*version);
             }
@@ -63,7 +84,11 @@ mod tests {
             .iter()
             .fold(Disablings::default(), |earlier, version| {
                 let disabled = (*version == 3).then(|| "ann".to_owned());
-                let mut next = Disablings::of(*version, &disabled.into_iter().collect());
+                let users = Authentication {
+                    disabled_users: disabled.into_iter().collect(),
+                    ..Authentication::default()
+                };
+                let mut next = Disablings::of(*version, &users);
                 next.inherit(&earlier);
                 next
             })

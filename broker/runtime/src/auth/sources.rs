@@ -50,6 +50,8 @@ pub(crate) struct Sources {
     pub(super) config: Authentication,
     /// The accounts come from definitions.
     pub(crate) is_defined: bool,
+    /// This node does not have those definitions yet.
+    pub(crate) is_pending: bool,
     /// Clients must log in only because no setting says otherwise. That does not replace the built-in user.
     pub(crate) is_fallback: bool,
     /// The node's issuers while no definitions allow them. Their keys are loaded, and their tokens refused.
@@ -86,6 +88,7 @@ impl Sources {
         Ok(Self {
             config: config.clone(),
             is_defined: false,
+            is_pending: false,
             is_fallback: false,
             disabled_issuers: Vec::new(),
             disablings: Disablings::default(),

@@ -195,7 +195,7 @@ impl Throttle {
 
     pub(crate) fn count(&self, error: &LoginError) {
         let counter = match error {
-            LoginError::Denied => &self.denied,
+            LoginError::Denied | LoginError::NoRole => &self.denied,
             LoginError::Throttled(_) => &self.throttled,
             LoginError::Unavailable(_) => &self.unavailable,
         };

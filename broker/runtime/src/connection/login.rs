@@ -48,14 +48,16 @@ impl Identity {
         let Credentials { user, password, .. } = credentials;
         let user = without_token(&user).to_owned();
         Err(match error {
-            LoginError::Denied => match self.authenticator.token_denial(&password) {
-                Some(reason) => Denied::Token(reason),
-                None if user.is_empty() => Denied::Anonymous,
-                None => Denied::UnknownTo {
-                    user,
-                    sources: self.authenticator.password_sources(),
-                },
-            },
+            LoginError::Denied | LoginError::NoRole => {
+                match self.authenticator.token_denial(&password) {
+                    Some(reason) => Denied::Token(reason),
+                    None if user.is_empty() => Denied::Anonymous,
+                    None => Denied::UnknownTo {
+                        user,
+                        sources: self.authenticator.password_sources(),
+                    },
+                }
+            }
             LoginError::Throttled(wait) => Denied::Throttled(wait.as_secs() + 1),
             LoginError::Unavailable(reason) => Denied::Unavailable(reason),
         })

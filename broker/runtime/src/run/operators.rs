@@ -36,8 +36,20 @@ impl Engine {
     pub(super) fn protected_successor(&self) -> Option<NodeId> {
         let quorum = self.node.quorum();
         let choices = std::iter::once(None).chain(quorum.voters().map(Some));
-        let mut ready = choices.filter_map(|to| quorum.successor(to).ok());
-        ready.find(|node| self.board.missing_protection(node).is_none())
+        let ready = choices.filter_map(|to| quorum.successor(to).ok());
+        let protected = ready.filter(|node| self.board.missing_protection(node).is_none());
+        protected.min_by_key(|node| self.cut_off_from(node).is_some())
+    }
+
+    /// A running node that cannot reach `node`.
+    fn cut_off_from(&self, node: &NodeId) -> Option<String> {
+        let links = self
+            .probe
+            .monitor
+            .peers()
+            .broken_links(self.board.node().as_str());
+        let (from, _) = links.into_iter().find(|(_, to)| to == node.as_str())?;
+        Some(from)
     }
 }
 
@@ -170,6 +182,11 @@ impl NodeLoop for Engine {
         {
             return Err(AdminError::Refused(format!(
                 "on {to}, {detail}: correct that, or use `replicamq cluster transfer {to} --force`"
+            )));
+        }
+        if let Some(from) = self.cut_off_from(&to).filter(|_| !force) {
+            return Err(AdminError::Refused(format!(
+                "{from} cannot reach {to}, so it could not follow it: see `replicamq status`, or use `replicamq cluster transfer {to} --force`"
             )));
         }
         if let Some(drain_ms) = drain_ms {

@@ -72,7 +72,7 @@ struct ResizeArgs {
     no_wait: bool,
 
     /// Fail if the change is not complete after this time, such as 10m; the request stays in effect [default: no limit]
-    #[arg(long, value_name = "TIME", conflicts_with = "no_wait")]
+    #[arg(long, value_name = "TIME", conflicts_with = "no_wait", value_parser = replicamq_config::parse_duration)]
     timeout: Option<Interval>,
 }
 

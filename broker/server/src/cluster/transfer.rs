@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use anyhow::{Context, anyhow, ensure};
 use clap::Args;
-use replicamq_config::MemberRole;
+use replicamq_config::{Interval, parse_duration};
 use replicamq_proto::admin::v1::{
-    HandOverRequest, HandOverResponse, StatusResponse, TransferRequest, TransferResponse,
+    HandOverRequest, HandOverResponse, TransferRequest, TransferResponse,
 };
 
 use super::print;
@@ -47,12 +47,12 @@ pub(super) struct TransferArgs {
     #[arg(long)]
     dry_run: bool,
 
-    /// Hand over even to a node that lacks the master's users or permission rules
+    /// Hand over even to a node that lacks the master's users or permission rules, or that has a problem
     #[arg(long)]
     force: bool,
     /// How long consumers may take to finish their messages, up to 5m [default: 3s]
-    #[arg(long, value_name = "DURATION", value_parser = humantime::parse_duration)]
-    drain: Option<Duration>,
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    drain: Option<Interval>,
 }
 
 pub(super) async fn transfer(args: &TransferArgs) -> anyhow::Result<()> {
@@ -72,8 +72,7 @@ pub(super) async fn transfer(args: &TransferArgs) -> anyhow::Result<()> {
             "Nothing was changed: --dry-run.".to_owned(),
         ]);
     }
-    let milliseconds = |it: Duration| u64::try_from(it.as_millis()).unwrap_or(u64::MAX);
-    let drain_ms = args.drain.map(milliseconds);
+    let drain_ms = args.drain.map(Interval::as_ms);
     let request = HandOverRequest {
         to,
         force,
@@ -88,7 +87,7 @@ pub(super) async fn transfer(args: &TransferArgs) -> anyhow::Result<()> {
     let (master, epoch) = poll(PATIENCE, LOOK_EVERY, async || {
         // A node whose role changes may not answer at this moment.
         let status = membership(&access).await.unwrap_or_default();
-        Ok(match master_after(&status, epoch) {
+        Ok(match status.master_after(epoch) {
             Some(master) => Break((master.to_owned(), status.epoch)),
             None => Continue(anyhow!(
                 "{to} has not taken over from {from} yet. The role can still move if ZooKeeper or a disk is slow: check `replicamq status`, and the log of {to}"
@@ -117,45 +116,5 @@ fn report(drained: &HandOverResponse) {
         terminal::remark(&format!(
             "warning: {unacknowledged} unacknowledged message(s) and {open_transactions} open transaction(s) remained after {drain_ms} ms; --drain gives clients more time"
         ));
-    }
-}
-
-/// Who leads a later epoch, once it serves or is heard to.
-fn master_after(status: &StatusResponse, epoch: u64) -> Option<&str> {
-    let led = |one: &&replicamq_proto::admin::v1::MemberStatus| {
-        one.node == status.node
-            && matches!(
-                MemberRole::parse(&one.role),
-                MemberRole::Master | MemberRole::Replica
-            )
-    };
-    let follows = status.epoch > epoch && status.members.iter().any(|one| led(&one));
-    // A replica can read the new epoch from ZooKeeper while it still follows the old master.
-    let is_current = status.master == status.claimed_by;
-    (follows && is_current && !status.master.is_empty()).then_some(status.master.as_str())
-}
-
-#[cfg(test)]
-mod tests {
-    use replicamq_proto::admin::v1::MemberStatus;
-
-    use super::*;
-
-    #[test]
-    fn a_replica_that_still_follows_the_old_master_names_no_winner() {
-        let following = |master: &str| StatusResponse {
-            node: "c".to_owned(),
-            epoch: 2,
-            claimed_by: "b".to_owned(),
-            master: master.to_owned(),
-            members: vec![MemberStatus {
-                node: "c".to_owned(),
-                role: MemberRole::Replica.to_string(),
-                ..Default::default()
-            }],
-            ..Default::default()
-        };
-        assert_eq!(master_after(&following("a"), 1), None);
-        assert_eq!(master_after(&following("b"), 1), Some("b"));
     }
 }

@@ -51,7 +51,7 @@ pub(super) struct RolloutArgs {
     admin: String,
 
     /// How long DNS caches keep a pod's former address; the master and ZooKeeper's leader are replaced this long after the others
-    #[arg(long, value_name = "TIME", default_value = "30s")]
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = replicamq_config::parse_duration)]
     dns_cache: Interval,
 
     /// PEM file with the CA certificates used to verify the brokers [default: the system trust store]

@@ -26,7 +26,7 @@ pub(super) struct WaitArgs {
     first: Option<usize>,
 
     /// Fail after this time
-    #[arg(long, value_name = "TIME", default_value = "30m")]
+    #[arg(long, value_name = "TIME", default_value = "30m", value_parser = replicamq_config::parse_duration)]
     timeout: Interval,
 }
 

@@ -51,7 +51,7 @@ pub struct ImportArgs {
     skip_existing: bool,
 
     /// How long to wait for space in a full destination
-    #[arg(long, value_name = "TIME", default_value = "10s")]
+    #[arg(long, value_name = "TIME", default_value = "10s", value_parser = replicamq_config::parse_duration)]
     wait: Interval,
 
     /// Verify the file and count its messages, without contacting a broker

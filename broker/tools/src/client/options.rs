@@ -93,8 +93,7 @@ pub(crate) struct ClientOptions {
         long,
         default_value = "10s",
         value_name = "TIME",
-        help_heading = "Connection"
-    )]
+        help_heading = "Connection", value_parser = replicamq_config::parse_duration)]
     pub heart_beat: Interval,
 
     /// Timeout for each connection attempt
@@ -102,8 +101,7 @@ pub(crate) struct ClientOptions {
         long,
         default_value = "3s",
         value_name = "TIME",
-        help_heading = "Connection"
-    )]
+        help_heading = "Connection", value_parser = replicamq_config::parse_duration)]
     pub connect_timeout: Interval,
 }
 

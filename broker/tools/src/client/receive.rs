@@ -59,7 +59,7 @@ pub struct ReceiveArgs {
     count: Option<NonZeroU64>,
 
     /// Stop when no message has arrived, or no broker was reachable, for this long
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "TIME", value_parser = replicamq_config::parse_duration)]
     timeout: Option<Interval>,
 
     /// How messages are acknowledged
@@ -109,7 +109,7 @@ pub struct BrowseArgs {
     count: Option<NonZeroU64>,
 
     /// Fail if no message has arrived, or no broker was reachable, for this long
-    #[arg(long, default_value = "10s", value_name = "TIME")]
+    #[arg(long, default_value = "10s", value_name = "TIME", value_parser = replicamq_config::parse_duration)]
     timeout: Interval,
 
     #[command(flatten)]

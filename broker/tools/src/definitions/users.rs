@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::ensure;
 use replicamq_config::users::User;
-use replicamq_config::{Definitions, ListedPassword};
+use replicamq_config::{Definitions, ListedPassword, with_disabled_user};
 use replicamq_proto::admin::v1::{
     ConnectionStatus, DefinitionEntry, EditDefinitionRequest, GetDefinitionsRequest,
     ListConnectionsRequest, ListDefinitionsRequest, ListDefinitionsResponse,
@@ -23,6 +23,7 @@ const PAGE_ENTRIES: u32 = 1_000;
 pub struct Summary {
     pub groups: BTreeSet<String>,
     pub has_previous_password: bool,
+    pub is_disabled: bool,
 }
 
 /// By user name.
@@ -76,6 +77,7 @@ impl Users {
                 let summary = Summary {
                     groups: groups(entry)?,
                     has_previous_password: entry.has_previous_password,
+                    is_disabled: entry.is_disabled,
                 };
                 users.insert(entry.name.clone(), summary);
             }
@@ -145,29 +147,17 @@ impl Users {
 
     /// Adds a name to the setting `disabled_users`, or removes it. Returns the version of the definitions.
     pub async fn set_disabled(&self, name: &str, is_disabled: bool) -> anyhow::Result<u64> {
-        const KEY: &str = "disabled_users";
         let request = ListDefinitionsRequest {
             kind: "settings".to_owned(),
             limit: 1,
             ..Default::default()
         };
         let page = call(&self.access, request, Client::list_definitions).await?;
-        let mut settings: serde_json::Map<_, _> =
-            serde_json::from_str(page.entries.first().map_or("{}", |it| &it.json))?;
-        let mut names: BTreeSet<String> =
-            serde_json::from_value(settings.remove(KEY).unwrap_or(json!([])))?;
-        if is_disabled {
-            names.insert(name.to_owned());
-        } else {
-            ensure!(names.remove(name), "the user {name} is not disabled");
-        }
-        if !names.is_empty() {
-            settings.insert(KEY.to_owned(), json!(names));
-        }
+        let settings = page.entries.first().map_or("{}", |it| &it.json);
         let request = EditDefinitionRequest {
             kind: "settings".to_owned(),
             expected_version: Some(page.version),
-            json: json!(settings).to_string(),
+            json: with_disabled_user(settings, name, is_disabled).map_err(anyhow::Error::msg)?,
             ..Default::default()
         };
         let update = call(&self.access, request, Client::edit_definition).await?;

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, anyhow};
 use clap::Args;
-use replicamq_proto::admin::v1::{BrowseDurableRequest, PurgeDurableRequest};
+use replicamq_proto::admin::v1::{BrowseDurableRequest, PurgeDurableRequest, PurgeDurableResponse};
 use replicamq_proto::steps::Steps;
 use serde_json::json;
 
@@ -142,11 +142,14 @@ pub(crate) async fn purge(args: PurgeArgs) -> anyhow::Result<()> {
     };
     let is_selection = !request.selector.is_empty();
     let mut sums = None;
-    if args.dry_run || (is_selection && args.confirm.asks()) {
-        sums = Some(purge_steps(&client, request.clone(), None).await?);
+    if args.dry_run || args.confirm.asks() {
+        let counted = purge_steps(&client, request.clone(), None).await?;
+        // The answer covers only the messages that the question counts.
+        request.arrived_by_ms = counted.began_ms;
+        sums = Some(counted);
     }
     let subject = (Some(&*request.client_id), &*request.name);
-    let undo = Undo::plan(&client, subject, sums.map(|(count, _)| count)).await?;
+    let undo = Undo::plan(&client, subject, sums.as_ref().map(|it| it.count)).await?;
     let mut recorded = None;
     if !args.dry_run {
         let which = if is_selection { "the matching" } else { "all" };
@@ -156,7 +159,9 @@ pub(crate) async fn purge(args: PurgeArgs) -> anyhow::Result<()> {
         sums = Some(purge_steps(&client, request, undo.after_failure()).await?);
         recorded = undo.recorded(&client).await;
     }
-    let (count, in_flight) = sums.unwrap_or_default();
+    let PurgeDurableResponse {
+        count, in_flight, ..
+    } = sums.unwrap_or_default();
     let (verb, promise) = if args.dry_run {
         ("Would delete", Vec::from_iter(undo.prediction()))
     } else {
@@ -179,12 +184,12 @@ pub(crate) async fn purge(args: PurgeArgs) -> anyhow::Result<()> {
     undo.check(count, recorded.as_ref())
 }
 
-/// Returns the numbers of deleted and of skipped messages. `advice` is printed if it fails part of the way.
+/// Returns the sums of all steps. `advice` is printed if it fails part of the way.
 async fn purge_steps(
     client: &RetryingClient,
     request: PurgeDurableRequest,
     advice: Option<String>,
-) -> anyhow::Result<(u64, u64)> {
+) -> anyhow::Result<PurgeDurableResponse> {
     let (mut steps, unanswered) = (Steps::new(request), client.unanswered());
     let step = |request| async move { client.call(&request, Client::purge_durable).await };
     let outcome = steps.run(step, |_| true).await;
@@ -204,5 +209,5 @@ async fn purge_steps(
     if is_real && client.unanswered() > unanswered {
         terminal::remark(UNCERTAIN_COUNT);
     }
-    Ok((count, steps.total.in_flight))
+    Ok(steps.total)
 }

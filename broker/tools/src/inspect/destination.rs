@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::clients::consumer_table;
 use super::explain::policy_lines;
 use super::waiting_groups::WaitingGroups;
-use super::{ALL, Client, Common, counted, duration, fields, named};
+use super::{ALL, Client, Common, counted, duration, fields, named, typed};
 use crate::status::{Access, call};
 use crate::terminal::{self, bytes, table};
 
@@ -182,7 +182,8 @@ impl Target {
     }
 
     pub(crate) async fn create(&self, kind: DestinationKind) -> anyhow::Result<()> {
-        let (access, request) = self.request(kind)?;
+        let (access, (kind, name)) = (self.common.node.access()?, typed(kind, &self.name)?);
+        let request = DestinationRequest { kind, name };
         let what = format!("{} {}", request.kind, request.name);
         let created = call(&access, request, Client::create_destination).await?;
         self.common.print(&created, |created| match created.count {

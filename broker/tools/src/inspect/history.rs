@@ -136,7 +136,8 @@ pub async fn history(args: HistoryArgs) -> anyhow::Result<()> {
             (None, _) => anyhow::bail!("a filter needs a destination"),
         },
         Command::Replay { change, to, again } => {
-            change.run(Some((to.unwrap_or_default(), again))).await
+            let to = replicamq_core::trim_address(&to.unwrap_or_default()).into_owned();
+            change.run(Some((to, again))).await
         }
         Command::Erase(change) => change.run(None).await,
     }

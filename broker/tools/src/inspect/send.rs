@@ -10,7 +10,7 @@ use replicamq_config::Interval;
 use replicamq_core::DestinationKind;
 use replicamq_proto::admin::v1::{Body, Property, SendRequest};
 
-use super::{Client, Common, named};
+use super::{Client, Common, typed};
 use crate::status::call;
 use crate::terminal::bytes;
 
@@ -56,11 +56,11 @@ pub(crate) struct Outgoing {
     priority: Option<u32>,
 
     /// Let the message expire after this time
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "TIME", value_parser = replicamq_config::parse_duration)]
     time_to_live: Option<Interval>,
 
     /// Deliver the message after this time
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "TIME", value_parser = replicamq_config::parse_duration)]
     delay: Option<Interval>,
 
     /// Set the correlation id
@@ -85,14 +85,13 @@ pub(crate) struct Outgoing {
 
 impl Outgoing {
     pub(crate) async fn send(self, kind: DestinationKind) -> anyhow::Result<()> {
-        let (kind, name) = named(kind, &self.name)?;
+        let (kind, name) = typed(kind, &self.name)?;
         let request = SendRequest {
             kind,
             name,
             body: Some(self.body()?),
             properties: self.properties,
             persistent: Some(!self.non_persistent),
-            implicitly_persistent: false,
             priority: self.priority,
             time_to_live_ms: self.time_to_live.map_or(0, Interval::as_ms),
             delay_ms: self.delay.map_or(0, Interval::as_ms),
@@ -100,6 +99,7 @@ impl Outgoing {
             reply_to: self.reply_to.unwrap_or_default(),
             jms_type: self.jms_type.unwrap_or_default(),
             group_id: self.group.unwrap_or_default(),
+            ..SendRequest::default()
         };
         let sent = call(&self.common.node.access()?, request, Client::send).await?;
         self.common

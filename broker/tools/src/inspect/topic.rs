@@ -43,7 +43,7 @@ Examples:
 
     /// Create a topic.
     ///
-    /// Like any topic, it is deleted again when it has been unused for the `forget_after` of its policy.
+    /// It stays while it is unused, unless a policy sets `forget_after` for it.
     #[command(after_help = "\
 Examples:
   replicamq topic create prices")]

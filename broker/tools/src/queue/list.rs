@@ -18,7 +18,7 @@ Examples:
   replicamq queue list --json | jq -r '.[] | select(.consumers == 0) | .name'
 
 IN FLIGHT counts messages delivered but not yet acknowledged. WAITING counts producers blocked by flow control.
-STATE is stuck if messages have waited for a minute while none has left; `queue show` gives the reason.")]
+STATE is stuck if no message has left the queue, or one of its consumers, for a minute; `queue show` gives the reason.")]
 pub(super) struct ListArgs {
     #[command(flatten)]
     search: Search,

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::{ArgGroup, Args};
+use replicamq_core::trim_address;
 use replicamq_proto::admin::v1::{OperateRequest, OperateResponse, QueueAction};
 use replicamq_proto::steps::Steps;
 
@@ -94,7 +95,8 @@ impl Work {
         self
     }
 
-    fn to(mut self, to: String) -> Self {
+    fn to(mut self, to: &str) -> Self {
+        let to = trim_address(to).into_owned();
         self.place = format!("from {} to {to}", self.request.queue);
         self.request.to = to;
         self
@@ -105,14 +107,14 @@ impl Work {
         Self::new(QueueAction::DeleteMessages, words, queue).chosen(chosen)
     }
 
-    pub(super) fn moving(queue: String, to: String, chosen: &Chosen) -> Self {
+    pub(super) fn moving(queue: String, to: &str, chosen: &Chosen) -> Self {
         let words = ["move", "Moved"];
         Self::new(QueueAction::Move, words, queue)
             .chosen(chosen)
             .to(to)
     }
 
-    pub(super) fn copying(queue: String, to: String, chosen: &Chosen) -> Self {
+    pub(super) fn copying(queue: String, to: &str, chosen: &Chosen) -> Self {
         let words = ["copy", "Copied"];
         Self::new(QueueAction::Copy, words, queue)
             .chosen(chosen)
@@ -186,6 +188,14 @@ impl Work {
         };
         let is_selection =
             !self.request.selector.is_empty() || self.request.messages_max != u64::MAX;
+        let is_whole_queue = self.request.action() == QueueAction::Delete;
+        if confirm.asks() && !is_whole_queue && self.request.end == 0 {
+            // The answer covers only the messages that the question counts.
+            let range = client
+                .call(&self.request.range_query(), Client::operate)
+                .await?;
+            self.request.continue_after(&range);
+        }
         let mut counted = None;
         if self.request.dry_run || (is_selection && confirm.asks()) {
             let mut trial = self.clone();
@@ -200,6 +210,9 @@ impl Work {
             return terminal::print(&lines);
         }
         undo.confirm(confirm, (&self.scope(), is_selection), client.access())?;
+        if is_whole_queue {
+            undo.confirm_growth(confirm, &self.scope(), client).await?;
+        }
         self.request.operation = undo.operation;
         let mut tally = self.all_steps(client).await.inspect_err(|error| {
             let is_refusal = matches!(error.downcast_ref(), Some(AskError::Refused { .. }));
@@ -349,7 +362,7 @@ mod tests {
             in_flight: 2,
             ..Tally::default()
         };
-        let moving = |chosen: &Chosen| Work::moving("a".to_owned(), "b".to_owned(), chosen);
+        let moving = |chosen: &Chosen| Work::moving("a".to_owned(), "b", chosen);
         assert_eq!(
             moving(&all()).lines(&tally),
             [
@@ -395,7 +408,7 @@ mod tests {
 
     #[tokio::test]
     async fn an_unanswered_step_is_repeated_unless_it_copies_or_has_a_limit() {
-        let (from, to) = (|| "orders".to_owned(), || "other".to_owned());
+        let (from, to) = (|| "orders".to_owned(), || "other");
         let limited = Chosen {
             max: Some(5),
             ..all()

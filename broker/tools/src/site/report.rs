@@ -33,7 +33,7 @@ At the primary, --wait ends when the standby site has everything that was confir
 At the standby site, it ends when the lag is below one second.")]
 pub struct StatusArgs {
     /// Wait for the standby site to catch up, and exit with 1 if that takes longer
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "TIME", value_parser = replicamq_config::parse_duration)]
     wait: Option<Interval>,
 
     #[command(flatten)]

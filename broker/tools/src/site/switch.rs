@@ -44,7 +44,7 @@ pub struct SwitchoverArgs {
     force: bool,
 
     /// How long to wait for the switchover to finish
-    #[arg(long, value_name = "TIME", default_value = "60s")]
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = replicamq_config::parse_duration)]
     timeout: Interval,
 
     #[command(flatten)]

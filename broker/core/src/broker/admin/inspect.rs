@@ -70,7 +70,8 @@ impl Broker {
                 let feed = &self.feeds[key];
                 let is_due = feed.depth() > 0 && !feed.is_paused() && !feed.is_mqtt();
                 let since_ms = feed.last_removal_ms.max(self.expiry.first_ms);
-                self.now_ms.saturating_sub(since_ms) * u64::from(is_due)
+                let still_ms = self.now_ms.saturating_sub(since_ms) * u64::from(is_due);
+                still_ms.max(self.longest_hold_ms(key))
             }
             Target::Queue(_) | Target::Topic(_) => 0,
         };

@@ -4,6 +4,7 @@
 //! other, whenever the master dies. What a consumer has stays with it. Only all messages of a queue at
 //! once are deleted without being read, and only if history does not keep them.
 
+mod retry;
 mod unblock;
 
 use std::sync::Arc;
@@ -32,6 +33,7 @@ use crate::state::queue::feed::{Feed, Owner};
 use crate::state::transaction::{Prepared, Target};
 use crate::util::slab::Key;
 use crate::util::work::WorkBudget;
+use retry::Return;
 use unblock::Unblock;
 
 /// Operations at a time.
@@ -115,10 +117,10 @@ impl Broker {
         let selector = selector.map_err(Refusal::InvalidSelector)?;
         let feed = self.known_queue(&operation.queue)?;
         self.check_target(&operation, feed)?;
-        if operation.to == 0 {
-            operation.to = self.feeds[feed].next;
-        }
-        operation.from = operation.from.min(operation.to);
+        operation.fix_range(
+            u64::from(self.feeds[feed].number) + 1,
+            self.feeds[feed].next,
+        );
         let next = match operation.action {
             Action::Pause | Action::Resume if operation.dry_run => self.done(Progress::complete(0)),
             Action::Pause => self.pause(feed, true, effects),
@@ -126,6 +128,9 @@ impl Broker {
             Action::Forget => {
                 let done = self.delete_queue(feed, operation.dry_run)?;
                 self.done(Progress::complete(done))
+            }
+            Action::Delete if operation.dry_run && operation.messages_max == 0 => {
+                self.done(Progress::before(0, &operation))
             }
             Action::Delete if self.may_purge(feed, &operation) => {
                 let progress = self.purge(feed);
@@ -358,7 +363,7 @@ impl Broker {
                 progress.homeless += 1;
                 continue;
             };
-            if let Some(new) = &mut new {
+            if let Some(Replacement::Routed(new)) = &mut new {
                 self.keep_if_dead_letter(key, &entry.message, new);
             }
             progress.done += 1;
@@ -369,12 +374,12 @@ impl Broker {
                 let removal = new
                     .as_ref()
                     .map_or(Removal::new(DiscardReason::Purged), |new| {
-                        Removal::new(RemovalReason::Moved).to(new.target)
+                        Removal::new(RemovalReason::Moved).to(new.target())
                     });
                 self.take_out(key, &entry, removal);
             }
             if let Some(new) = new {
-                self.publish(new, effects);
+                new.publish(self, effects);
             }
         }
         progress
@@ -386,8 +391,8 @@ impl Broker {
         key: Key<Feed>,
         operation: &Operation,
         message: &Message,
-    ) -> Result<Option<Prepared>, Homeless> {
-        let message = match &operation.action {
+    ) -> Result<Option<Replacement>, Homeless> {
+        let mut message = match &operation.action {
             Action::Move { to } | Action::Copy { to } => {
                 let mut message = message.clone();
                 message.destination.clone_from(to);
@@ -405,6 +410,10 @@ impl Broker {
             | Action::Unblock { .. }
             | Action::EndDurable { .. } => return Ok(None),
         };
+        let returned = match operation.action {
+            Action::Retry => Return::of(self, &mut message)?,
+            _ => None,
+        };
         if operation.dry_run {
             return Ok(None);
         }
@@ -415,8 +424,15 @@ impl Broker {
             (_, false) => "Moved",
         };
         self.note_relocation(key, action, &mut message);
+        if let Some(returned) = returned {
+            self.complete(&mut message);
+            self.outbox.encoder.bodies.pin(&mut message);
+            return Ok(Some(Replacement::Returned(returned, message)));
+        }
         match self.direct(message) {
-            Ok(Some(prepared)) if self.has_recipient(&prepared) => Ok(Some(prepared)),
+            Ok(Some(prepared)) if self.has_recipient(&prepared) => {
+                Ok(Some(Replacement::Routed(prepared)))
+            }
             Ok(_) | Err(_) => Err(Homeless),
         }
     }
@@ -544,6 +560,29 @@ impl Broker {
 
 /// A dead letter that does not tell where it was sent, or cannot go there.
 struct Homeless;
+
+/// The message that a move, a copy or a retry publishes.
+enum Replacement {
+    /// It is sent to its destination like a new message.
+    Routed(Prepared),
+    Returned(Return, Message),
+}
+
+impl Replacement {
+    fn target(&self) -> Target {
+        match self {
+            Self::Routed(prepared) => prepared.target,
+            Self::Returned(returned, _) => returned.target,
+        }
+    }
+
+    fn publish(self, broker: &mut Broker, effects: &mut Vec<Effect>) {
+        match self {
+            Self::Routed(prepared) => _ = broker.publish(prepared, effects),
+            Self::Returned(returned, message) => returned.deliver(broker, message, effects),
+        }
+    }
+}
 
 /// What a read found, with what is only in memory, and where the page ends.
 fn page(feed: &Feed, operation: &Operation, loaded: Vec<Loaded>, more: bool) -> (Vec<Entry>, u64) {

@@ -6,6 +6,7 @@ pub(in crate::broker) mod export;
 mod history;
 mod import;
 mod management;
+mod prediction;
 mod read;
 
 use std::collections::BTreeMap;
@@ -129,7 +130,7 @@ impl Broker {
             Request::RemoveGroups { queue, group } => {
                 self.remove_groups(&queue, group.as_deref(), effects)?
             }
-            Request::Create(destination) => self.create_destination(&destination)?,
+            Request::Create(destination) => self.provision(&destination)?,
             Request::Delete(destination) => self.delete_destination(&destination)?,
             Request::Close(connection) => self.close_connection(connection, effects)?,
             Request::DeleteMqttSession(client_id) => self.delete_session(&client_id, effects)?,

@@ -136,7 +136,7 @@ impl Broker {
             return false;
         }
         let policy = self.policy_of(target);
-        !policy.is_lasting() && policy.create_destinations
+        !policy.is_lasting() && policy.create_destinations && !self.is_kept(target)
     }
 
     /// Deletes victims until the limit holds again. No caller may hold a destination's key.

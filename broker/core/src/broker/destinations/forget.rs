@@ -72,7 +72,7 @@ impl Broker {
         let is_empty = is_empty(feed, committed);
         let counted = (feed.enqueued, feed.dequeued);
         let rest_ms = feed.rest.look(is_empty, counted, now_ms);
-        if is_empty && feed.policy.forgets_after(rest_ms) {
+        if is_empty && feed.policy.forgets_after(rest_ms) && !self.is_kept(Target::Queue(key)) {
             self.forget_queue(key);
         }
     }
@@ -85,9 +85,20 @@ impl Broker {
         let topic = &mut self.topics[key];
         let counted = (topic.enqueued, topic.dequeued);
         let rest_ms = topic.rest.look(is_empty, counted, self.now_ms);
-        if is_empty && topic.policy.forgets_after(rest_ms) {
+        if is_empty && topic.policy.forgets_after(rest_ms) && !self.is_kept(Target::Topic(key)) {
             self.forget_topic(key);
         }
+    }
+
+    /// Whether an operator created a destination, and no policy sets `forget_after` for it.
+    pub(super) fn is_kept(&self, target: Target) -> bool {
+        let is_provisioned = match target {
+            Target::Queue(key) => {
+                matches!(&self.feeds[key].owner, Owner::Queue(it) if it.record.is_provisioned)
+            }
+            Target::Topic(key) => self.topics[key].record.is_provisioned,
+        };
+        is_provisioned && !self.limits.policies.sets_forget_after(self.address(target))
     }
 
     /// Whether a destination is empty, and has neither users nor uncommitted changes.

@@ -460,9 +460,12 @@ impl Broker {
     fn delivery(&self, record: &Record, job: u64, is_repeated: bool) -> Message {
         let mut message = record.message.clone().unwrap_or_default();
         message.account = 0;
+        let sent_ms = crate::admin::arrival_ms(&message);
+        let origin = message.origin.get_or_insert_default();
+        origin.scheduled_ms = sent_ms;
         if is_repeated {
             // Each is a message of its own.
-            message.id.clear();
+            origin.scheduled_id = std::mem::take(&mut message.id);
         }
         if message.timestamp_ms != 0 {
             let waited_ms = self.now_ms.saturating_sub(message.timestamp_ms);

@@ -6,6 +6,7 @@ use prost::Message as _;
 
 use super::demand::is_static;
 use super::distant_bridges;
+use super::lost::{self, LostPeers};
 use crate::api::address::DestinationKind;
 use crate::api::admin::{Failure, Stall};
 use crate::api::effect::Effect;
@@ -25,7 +26,7 @@ impl Broker {
     pub fn network_status(&self) -> NetworkStatus {
         let network = &self.network;
         let peers = network.peers_by_id.values().copied();
-        let peers = peers.filter(|peer| !network.peers[*peer].is_idle());
+        let peers = peers.filter(|peer| LostPeers::new(self).is_listed(&network.peers[*peer]));
         let paths = network.demands.all.iter();
         let identity = self.limits.identity.as_ref();
         NetworkStatus {
@@ -82,6 +83,8 @@ impl Broker {
             consumers: consumers.count() as u64,
             durables: remote.durables.len() as u64,
             collected: self.collected_for(peer),
+            lost_ms: remote.record.lost_ms,
+            stranded: LostPeers::new(self).stranded(remote),
             demand_received: remote.counters.demand_received,
             demand_sent: remote.counters.demand_sent,
             blocked: blocked.chain(denied).take(BLOCKED_SHOWN_MAX).collect(),
@@ -153,6 +156,7 @@ impl Broker {
         for id in abandoned {
             self.delete_durable_demand(peer, &id);
         }
+        lost::dismiss(self, peer);
         self.forward_on(effects);
         if is_served {
             release.count = release.count.saturating_sub(self.collected_for(peer));
@@ -164,7 +168,11 @@ impl Broker {
 
     /// By its id, or by its name if that is unique.
     fn find_peer(&self, broker: &str) -> Result<Key<Remote>, Failure> {
-        let known = self.network.peers.iter().filter(|(_, it)| !it.is_idle());
+        let known = self
+            .network
+            .peers
+            .iter()
+            .filter(|(_, it)| LostPeers::new(self).is_listed(it));
         let is_meant = |it: &Remote| it.record.id == broker || it.record.name == broker;
         let found: Vec<_> = known.filter(|(_, it)| is_meant(it)).collect();
         match found[..] {

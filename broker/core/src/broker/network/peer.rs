@@ -56,12 +56,18 @@ impl Broker {
             url: remote.url.clone(),
             is_replicamq: remote.is_replicamq,
             owner: self.peer_owner(peer, connection, bridge)?,
-            ..known.record.clone()
+            ..known.record.without_loss(true)
         };
         // A new record is written even if it has nothing but the id.
         if record != known.record || known.is_idle() {
             self.network.peers[peer].record = record;
             self.put_peer(peer);
+        }
+        // A restarted ActiveMQ has a new id.
+        let namesakes = self.network.peers.iter();
+        let namesakes = namesakes.filter(|(key, it)| *key != peer && it.record.name == remote.name);
+        for key in namesakes.map(|(key, _)| key).collect::<Vec<_>>() {
+            super::lost::dismiss(self, key);
         }
         Ok(peer)
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use prost::Message as _;
 use replicamq_proto::store::v1::{Header, Message};
 
+use super::failed_for::Failure;
 use crate::api::address::{Address, DestinationKind};
 use crate::api::command::Disposition;
 use crate::broker::Broker;
@@ -115,7 +116,13 @@ impl Broker {
         if may_come_again || is_at_rest || self.is_batch_full() {
             return self.redeliver(source, subscription, entry, wait);
         }
-        let (removal, mut safe) = self.bury(source, entry.sequence, &entry.message, &cause);
+        let (removal, mut safe) = self.bury_failure(&Failure {
+            source,
+            consumer: Some(subscription),
+            sequence: entry.sequence,
+            message: &entry.message,
+            cause: &cause,
+        });
         let removal = removal.by(subscription);
         if let Source::Feed(feed) = source {
             self.feeds[feed].in_flight -= 1;
@@ -145,6 +152,17 @@ impl Broker {
         message: &Message,
         cause: &Cause,
     ) -> (Removal, Safe) {
+        self.bury_failure(&Failure {
+            source,
+            consumer: None,
+            sequence,
+            message,
+            cause,
+        })
+    }
+
+    fn bury_failure(&mut self, failure: &Failure<'_>) -> (Removal, Safe) {
+        let (source, message, cause) = (failure.source, failure.message, failure.cause);
         let policy = self.source_policy(source, message);
         let is_kept = is_lasting(source, message, cause) || policy.dead_letter_non_persistent;
         let is_wanted = match cause {
@@ -174,11 +192,12 @@ impl Broker {
             ..Removal::new(RemovalReason::DeadLettered)
         };
         if matches!(cause, Cause::Expired | Cause::Dropped)
-            && self.was_buried(source, sequence, message)
+            && self.was_buried(source, failure.sequence, message)
         {
             return (removal, self.outbox.everything());
         }
         let mut letter = dead_letter(message, &letters, cause);
+        failure.record_in(&mut letter, self);
         if policy.dead_letter_time_to_live_ms > 0 {
             letter.expires_ms = self
                 .now_ms

@@ -26,7 +26,7 @@ impl Broker {
         let mut messages = self.backfill_of(topic, Target::Topic(topic), is_requested);
         messages.retain(|message| self.is_for(key, message));
         if !messages.is_empty() {
-            self.publish_for_one((topic, key), messages);
+            self.publish_for_some(topic, &[key], messages);
         }
     }
 

@@ -123,7 +123,11 @@ impl Broker {
         if !wants(shared.selector.as_deref(), message) {
             return;
         }
-        let (sequence, bytes) = (publication.sequence, publication.encoded_bytes);
+        // A retried dead letter takes a sequence of the subscription, but none of the topic.
+        let (sequence, bytes) = (
+            publication.sequence.max(feed.next),
+            publication.encoded_bytes,
+        );
         let entry = Entry::new(sequence, Arc::clone(message), bytes, Held::Copy);
         feed.enqueued += 1;
         let (subscriber, most) = (Subscriber::Shared(key), feed.policy.pending_max().buffer);

@@ -170,6 +170,7 @@ fn a_purge_releases_the_bodies_of_messages_that_it_does_not_read() {
         selector: String::new(),
         from: 0,
         to: 0,
+        queue_id: 0,
         messages_max: u64::MAX,
         dry_run: false,
     });

@@ -187,6 +187,7 @@ fn operators_do_not_see_what_it_has_either() {
             selector: String::new(),
             from: 0,
             to: 0,
+            queue_id: 0,
             messages_max: u64::MAX,
             dry_run: false,
         };

@@ -50,6 +50,7 @@ fn operate(harness: &mut Harness, queue: &str, action: Action, messages_max: u64
         selector: String::new(),
         from: 0,
         to: 0,
+        queue_id: 0,
         messages_max,
         dry_run: false,
     });

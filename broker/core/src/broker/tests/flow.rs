@@ -497,6 +497,7 @@ fn make_room_in_memory(action: crate::Action) {
         selector: String::new(),
         from: 0,
         to: 0,
+        queue_id: 0,
         messages_max: u64::MAX,
         dry_run: false,
     });

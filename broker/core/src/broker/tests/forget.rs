@@ -245,3 +245,31 @@ fn after_a_failover_it_is_there_and_empty_or_not_there() {
         assert_eq!(names(&harness), ["new"]);
     }
 }
+
+#[test]
+fn what_an_operator_has_created_stays_unless_a_policy_says_otherwise() {
+    use crate::DestinationKind::{Queue, Topic};
+    use crate::admin::{Destination, Request};
+
+    for (forget_after_ms, left) in [(None, 2), (Some(AFTER_MS), 0)] {
+        let rule = |kind| crate::Rule {
+            kind,
+            pattern: crate::Pattern::parse(">").unwrap(),
+            settings: crate::Settings {
+                forget_after_ms,
+                ..crate::Settings::default()
+            },
+        };
+        let mut harness = Harness::connected(Limits {
+            policies: crate::Policies::new([Queue, Topic].map(rule).into()),
+            ..Limits::default()
+        });
+        for kind in [Queue, Topic] {
+            let name = "made".to_owned();
+            super::inspect::ask(&mut harness, Request::Create(Destination { kind, name })).unwrap();
+        }
+        harness.fail_over(100);
+        rest(&mut harness, 2 * AFTER_MS);
+        assert_eq!(names(&harness).len(), left);
+    }
+}

@@ -21,6 +21,7 @@ fn those_who_go_on_at_once_make_no_batch_too_large_for_the_log() {
         selector: String::new(),
         from: 0,
         to: 0,
+        queue_id: 0,
         messages_max: u64::MAX,
         dry_run: false,
     });

@@ -32,6 +32,7 @@ pub(super) fn operation(action: Action) -> Operation {
         selector: String::new(),
         from: 0,
         to: 0,
+        queue_id: 0,
         messages_max: u64::MAX,
         dry_run: false,
     }
@@ -42,7 +43,7 @@ fn moved() -> Action {
 }
 
 /// Step by step to its end: how many messages it was done to, and how many consumers have.
-fn whole(harness: &mut Harness, mut operation: Operation) -> (u64, u64) {
+pub(super) fn whole(harness: &mut Harness, mut operation: Operation) -> (u64, u64) {
     let (mut done, mut in_flight) = (0, 0);
     loop {
         let progress = step(harness, &operation).unwrap();
@@ -56,7 +57,7 @@ fn whole(harness: &mut Harness, mut operation: Operation) -> (u64, u64) {
     }
 }
 
-fn step(harness: &mut Harness, operation: &Operation) -> Result<Progress, Refusal> {
+pub(super) fn step(harness: &mut Harness, operation: &Operation) -> Result<Progress, Refusal> {
     let token = harness.operate(operation);
     harness.run();
     harness.operated.remove(&token).expect("it is answered")

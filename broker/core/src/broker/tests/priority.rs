@@ -273,6 +273,7 @@ fn operators_empty_it_and_it_goes_on() {
         selector: String::new(),
         from: 0,
         to: 0,
+        queue_id: 0,
         messages_max: u64::MAX,
         dry_run: false,
     };

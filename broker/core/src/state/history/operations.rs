@@ -142,6 +142,15 @@ impl History {
         .min()
     }
 
+    /// The size of the segments that replays protect.
+    pub(crate) fn pinned_bytes(&self, now_ms: u64) -> u64 {
+        let pinned = self
+            .segments
+            .values()
+            .filter(|it| it.pinned_until_ms > now_ms);
+        pinned.map(|it| it.bytes).sum()
+    }
+
     pub(crate) fn pin(
         &mut self,
         destination: &str,

@@ -1,7 +1,8 @@
-//! Deletes an entry, restores a version or adopts the master's files, after showing the changes of a dry run.
+//! Deletes an entry, disables or enables a user, restores a version or adopts the master's files, after showing the changes of a dry run.
 
 use askama::Template;
 use replicamq::host::{AdminError, Role};
+use replicamq_config::with_disabled_user;
 use replicamq_proto::admin::v1 as wire;
 
 use super::kinds::Kind;
@@ -18,6 +19,7 @@ enum Action {
     Delete,
     Restore,
     Adopt,
+    SetDisabled(bool),
 }
 
 #[derive(Template)]
@@ -52,6 +54,7 @@ impl Action {
             "delete" => Ok(Self::Delete),
             "restore" => Ok(Self::Restore),
             "adopt" => Ok(Self::Adopt),
+            verb @ ("disable" | "enable") => Ok(Self::SetDisabled(verb == "disable")),
             _ => Err(HttpError::not_found("the console has no such action")),
         }
     }
@@ -59,7 +62,7 @@ impl Action {
     fn back(self, cx: &Context) -> Link {
         match self {
             Self::Restore => Link::to("definitions-history"),
-            Self::Delete | Self::Adopt => link(cx.here.get("kind")),
+            Self::Delete | Self::Adopt | Self::SetDisabled(_) => link(cx.here.get("kind")),
         }
     }
 
@@ -91,6 +94,24 @@ impl Action {
                 };
                 cx.admin.restore_definitions(request).await
             }
+            Self::SetDisabled(is_disabled) => {
+                let request = wire::ListDefinitionsRequest {
+                    kind: "settings".to_owned(),
+                    limit: 1,
+                    ..Default::default()
+                };
+                let found = cx.admin.list_definitions(request).await?;
+                let settings = found.entries.first().map_or("{}", |it| &it.json);
+                let json = with_disabled_user(settings, cx.here.get("name"), is_disabled);
+                let request = wire::EditDefinitionRequest {
+                    kind: "settings".to_owned(),
+                    json: json.map_err(AdminError::Refused)?,
+                    dry_run,
+                    expected_version: expected_version.or(Some(found.version)),
+                    ..Default::default()
+                };
+                cx.admin.edit_definition(request).await
+            }
             Self::Adopt => {
                 // The console never replaces stored definitions with files.
                 let request = wire::AdoptDefinitionsRequest {
@@ -112,6 +133,11 @@ impl Action {
                 format!("Restore version {}", cx.here.query.number("version")),
                 "It is stored as a new version, with the users and passwords that it had.",
             ),
+            Self::SetDisabled(true) => (
+                "Disable user".to_owned(),
+                "The user's connections and console sessions end, and new logins are refused.",
+            ),
+            Self::SetDisabled(false) => ("Enable user".to_owned(), "The user can log in again."),
             Self::Adopt => (
                 "Adopt files".to_owned(),
                 "The master's users, rules and policies are stored. From then on, every node ignores those in its own files.",

@@ -2,7 +2,7 @@
 
 use askama::Template;
 use axum::http::StatusCode;
-use replicamq::host::Role;
+use replicamq::host::{AdminError, Role};
 use replicamq_config::effective_policy;
 use replicamq_proto::admin::v1 as wire;
 use serde_json::Value;
@@ -16,6 +16,7 @@ use crate::console::{Context, text};
 use crate::error::HttpError;
 
 const CONFLICT: &str = "Nothing was saved, because the definitions changed while you were editing. Check your values and save again.";
+const UNCONFIRMED: &str = "Nothing was saved yet. Save again to accept this:";
 const DELETED: &str = "Nothing was saved, because this entry was deleted while you were editing. Saving again adds it.";
 
 #[derive(Template)]
@@ -27,6 +28,8 @@ struct Editor<'a> {
     stored: Option<Row<'a>>,
     /// The values of a submission that failed.
     form: Option<&'a Params>,
+    /// The form has shown the consequences of these values, and saving it accepts them.
+    is_warned: bool,
 }
 
 pub(in crate::console) async fn show(cx: &Context) -> Result<Page, HttpError> {
@@ -43,7 +46,7 @@ pub(in crate::console) async fn show(cx: &Context) -> Result<Page, HttpError> {
 
 pub(in crate::console) async fn submit(cx: &Context, form: &Params) -> Result<Reply, HttpError> {
     let found = current(cx).await?;
-    let editor = Editor::new(cx, &found, Some(form));
+    let mut editor = Editor::new(cx, &found, Some(form));
     let mut request = wire::EditDefinitionRequest {
         kind: editor.kind.name.to_owned(),
         name: cx.here.get("name").to_owned(),
@@ -56,23 +59,30 @@ pub(in crate::console) async fn submit(cx: &Context, form: &Params) -> Result<Re
     } else {
         request.json = editor.settings(form).to_string();
     }
-    let error = match cx.admin.edit_definition(request).await {
-        Ok(update) => return Ok(Reply::Done(outcome(&update), link(editor.kind.name))),
+    let error = match save(cx, request, form.has("warned", "1")).await {
+        Ok(Saved::Stored(update)) => {
+            return Ok(Reply::Done(outcome(&update), link(editor.kind.name)));
+        }
+        Ok(Saved::Unconfirmed(warnings)) => {
+            editor.is_warned = true;
+            let lines = warnings.iter().map(|it| text::sentence(it));
+            let lines: Vec<_> = std::iter::once(UNCONFIRMED.to_owned())
+                .chain(lines)
+                .collect();
+            HttpError::new(StatusCode::CONFLICT, lines.join("\n"))
+        }
         Err(error) => HttpError::from(error),
     };
-    let reason = if !editor.is_outdated() {
+    let reason = if editor.is_warned {
+        &error.message
+    } else if !editor.is_outdated() {
         &text::sentence(&error.message)
     } else if editor.stored.is_none() && !cx.here.get("name").is_empty() {
         DELETED
     } else {
         CONFLICT
     };
-    let mut lines: Vec<String> = reason.lines().map(str::to_owned).collect();
-    lines.extend(
-        editor
-            .needs_password()
-            .then(|| "Enter the password again.".to_owned()),
-    );
+    let lines = reason.lines().map(str::to_owned).collect();
     let mut page = editor.page();
     page.outcome = Some(Outcome {
         is_complete: false,
@@ -81,6 +91,30 @@ pub(in crate::console) async fn submit(cx: &Context, form: &Params) -> Result<Re
     });
     page.status = error.status;
     Ok(Reply::Page(page))
+}
+
+enum Saved {
+    Stored(wire::DefinitionsUpdate),
+    /// The warnings of a change that ends logins.
+    Unconfirmed(Vec<String>),
+}
+
+async fn save(
+    cx: &Context,
+    request: wire::EditDefinitionRequest,
+    is_warned: bool,
+) -> Result<Saved, AdminError> {
+    if !is_warned {
+        let trial = wire::EditDefinitionRequest {
+            dry_run: true,
+            ..request.clone()
+        };
+        let preview = cx.admin.edit_definition(trial).await?;
+        if preview.disconnects > 0 || preview.ends_built_in_login {
+            return Ok(Saved::Unconfirmed(preview.warnings));
+        }
+    }
+    cx.admin.edit_definition(request).await.map(Saved::Stored)
 }
 
 async fn current(cx: &Context) -> Result<wire::ListDefinitionsResponse, HttpError> {
@@ -112,6 +146,7 @@ impl<'a> Editor<'a> {
             found,
             stored,
             form,
+            is_warned: false,
         }
     }
 
@@ -174,7 +209,10 @@ impl<'a> Editor<'a> {
                 Input::List if text.trim().is_empty() => {
                     before.filter(|value| value.as_array().is_some_and(Vec::is_empty))
                 }
-                Input::List => Some(names(text).into()),
+                Input::List => {
+                    let stored = self.stored.as_ref().map(|row| row.values(field.key));
+                    Some(names(text, &stored.unwrap_or_default()).into())
+                }
                 Input::Flag if text.is_empty() => {
                     before.filter(|value| value.as_bool() == Some(false))
                 }

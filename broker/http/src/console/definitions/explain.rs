@@ -2,6 +2,7 @@
 
 use askama::Template;
 use replicamq::host::Role;
+use replicamq_core::trim_address;
 use replicamq_proto::admin::v1 as wire;
 
 use super::{Header, find, link, names};
@@ -42,10 +43,10 @@ pub(in crate::console) async fn show(cx: &Context) -> Result<Page, HttpError> {
         error: None,
     };
     let request = wire::ExplainRequest {
-        user: get("user"),
+        user: cx.here.get("user").trim().to_owned(),
         action: get("action"),
-        destination: get("destination"),
-        groups: names(cx.here.get("groups")),
+        destination: trim_address(cx.here.get("destination")).into_owned(),
+        groups: names(cx.here.get("groups"), &[]),
     };
     // A link without an action only fills in the form.
     if !request.action.is_empty() {

@@ -35,7 +35,7 @@ pub(super) enum Input {
     Name,
     Text,
     Password,
-    /// One item on each line.
+    /// One item on each line, or several with commas between them.
     List,
     Flag,
     /// One of these values, or unset.
@@ -78,6 +78,7 @@ const SETTINGS: &[Field] = &[
     field("operator_groups", "Operator role", Input::List, "Groups that may read, send, move and delete messages."),
     field("team_groups", "Team role", Input::List, "Groups that are operators of the destinations on which permission rules give them admin."),
     field("monitor_groups", "Monitor role", Input::List, "Groups that may view the broker, without message bodies."),
+    field("disabled_users", "Disabled users", Input::List, "Names that cannot log in, from any source."),
     field("user_roles", "Roles for messaging users", Input::Choice(&["true", "false"]), "If false, only console users have roles. The default is true."),
     field("require_login", "Require login", Input::Choice(&["true", "false"]), "By default, clients must log in once there is a user."),
     field("identity_sources", "Identity sources", Input::List, "Further sources of users: ldap, token or certificate."),

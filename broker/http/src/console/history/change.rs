@@ -2,7 +2,10 @@
 
 use askama::Template;
 use axum::http::StatusCode;
-use replicamq_proto::admin::v1::{ChangeHistoryRequest, ChangeHistoryResponse, HistoryFilter};
+use replicamq_core::trim_address;
+use replicamq_proto::admin::v1::{
+    ChangeHistoryRequest, ChangeHistoryResponse, DiscardCount, HistoryFilter,
+};
 
 use crate::console::link::{Link, Params};
 use crate::console::outcome::Outcome;
@@ -26,6 +29,8 @@ struct Dialog<'a> {
     planned: u64,
     is_running: bool,
     error: String,
+    /// The values of the fields.
+    form: Params,
 }
 
 impl<'a> Dialog<'a> {
@@ -49,6 +54,7 @@ impl<'a> Dialog<'a> {
             },
             is_running: false,
             error: String::new(),
+            form: Link::default().with("to", cx.here.get("to")).query,
         })
     }
 
@@ -160,6 +166,31 @@ impl<'a> Dialog<'a> {
         }
     }
 
+    /// The outcome of a change that has stopped early. A replay gets the link that sends the rest.
+    fn unfinished(&self, reason: &str) -> Outcome {
+        let mut outcome = self.outcome().cut_short(reason);
+        let rest = self.sums.next.as_ref().filter(|_| !self.is_erasure);
+        outcome.undo = rest.map(|it| self.cx.here.with("to", &it.to).to_string());
+        outcome
+    }
+
+    /// As in `3 purged` and `5: 3 purged, 2 expired`.
+    fn counts(&self) -> String {
+        let part = |it: &DiscardCount| {
+            format!(
+                "{} {}",
+                format::count(it.count),
+                it.reason.replace('_', " ")
+            )
+        };
+        let parts: Vec<_> = self.sums.outcomes.iter().map(part).collect();
+        match &self.sums.outcomes[..] {
+            [] => format::count(self.sums.count),
+            [only] if only.count == self.sums.count => part(only),
+            _ => format!("{}: {}", format::count(self.sums.count), parts.join(", ")),
+        }
+    }
+
     fn outcome(&self) -> Outcome {
         let verb = if self.is_erasure {
             "Erased"
@@ -193,7 +224,7 @@ pub(in crate::console) async fn show(cx: &Context) -> Result<Page, HttpError> {
 
 pub(in crate::console) async fn submit(cx: &Context, form: &Params) -> Result<Reply, HttpError> {
     let request = ChangeHistoryRequest {
-        to: form.get("to").trim().to_owned(),
+        to: trim_address(form.get("to")).into_owned(),
         again: form.has("again", "1"),
         filter: serde_json::from_str(form.get("filter")).ok(),
         ..Default::default()
@@ -206,7 +237,7 @@ pub(in crate::console) async fn submit(cx: &Context, form: &Params) -> Result<Re
     }
     let done = |outcome| Ok(Reply::Done(outcome, Link::local(cx.here.get("back"))));
     if form.has("stop", "1") {
-        return done(dialog.outcome().cut_short("You stopped the operation."));
+        return done(dialog.unfinished("You stopped the operation."));
     }
     match dialog.advance().await {
         Ok(()) if dialog.sums.next.is_none() => return done(dialog.final_outcome()),
@@ -215,11 +246,12 @@ pub(in crate::console) async fn submit(cx: &Context, form: &Params) -> Result<Re
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
         Err(error) if dialog.sums.count > 0 => {
-            return done(dialog.outcome().cut_short(&text::sentence(&error.message)));
+            return done(dialog.unfinished(&text::sentence(&error.message)));
         }
         Err(error) => {
             let mut page = Dialog {
                 error: text::sentence(&error.message),
+                form: form.clone(),
                 ..Dialog::estimate(cx).await?
             }
             .page();

@@ -15,7 +15,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// What a confirmation says about a deletion whose messages history keeps.
 pub(in crate::console) enum Prediction {
-    Complete,
+    Complete(String),
     Warning(String),
 }
 
@@ -36,19 +36,11 @@ pub(in crate::console) async fn predict(cx: &Context, messages: Option<u64>) -> 
         operation: 0,
     };
     let plan = cx.admin.restorable(request).await.ok();
-    let plan = plan.filter(|it| it.retention_ms > 0)?;
-    let (all, limit) = (format::counted(plan.messages, "message"), &plan.limit);
-    let some = format::count(plan.restorable);
+    let plan = plan.filter(|it| it.retention_ms > 0 && !it.promise.is_empty())?;
     Some(if plan.restorable < plan.messages {
-        Prediction::Warning(format!(
-            "History can restore only about {some} of {all}, because of {limit}."
-        ))
-    } else if plan.is_estimate {
-        Prediction::Warning(format!(
-            "History can probably restore {all}, unless {limit} is too small for them."
-        ))
+        Prediction::Warning(plan.promise)
     } else {
-        Prediction::Complete
+        Prediction::Complete(plan.promise)
     })
 }
 
@@ -68,23 +60,32 @@ pub(in crate::console) async fn offer(
         match cx.admin.restorable(request.clone()).await {
             Ok(found) if !found.is_incomplete || clock::now() >= deadline => break found,
             Ok(_) => tokio::time::sleep(POLL_INTERVAL).await,
-            Err(_) => return outcome,
+            // Without a master it is unknown what history has, and the link shows that later.
+            Err(_) => {
+                let queue =
+                    (!cx.here.get("do").ends_with("durable")).then(|| messages::address(cx));
+                outcome.undo = Some(link(queue.as_slice(), operation).to_string());
+                return outcome;
+            }
         }
     };
-    let Some(destination) = found.destinations.first() else {
+    if found.destinations.is_empty() {
         return outcome;
-    };
+    }
     if found.restorable < deleted && !found.is_incomplete {
         let kept = format::count(found.restorable);
         outcome = outcome.cut_short(&format!("History has only {kept} of them."));
     }
+    outcome.undo = Some(link(&found.destinations, operation).to_string());
+    outcome
+}
+
+/// The replay of an operation, or the list of all histories unless its entries are in exactly one.
+fn link(destinations: &[String], operation: u64) -> Link {
+    let [destination] = destinations else {
+        return Link::to("history");
+    };
     let link = Link::named("history-change", destination).with("do", "replay");
     let back = Link::address(destination).unwrap_or_default();
-    let link = link.with("operation", operation).with("back", back);
-    outcome.undo = Some(if found.destinations.len() == 1 {
-        link.to_string()
-    } else {
-        Link::to("history").to_string()
-    });
-    outcome
+    link.with("operation", operation).with("back", back)
 }

@@ -37,7 +37,14 @@ pub(super) async fn exec(admin: &AdminHandle, call: &Call) -> Result<Answer, Fai
     };
     let facts = async |need| Facts::load(admin, &BTreeSet::from([need]), None).await;
     Ok(Answer::complete(match operation.3 {
-        Action::Create(kind) => void(admin.create_destination(destination(kind)).await)?,
+        Action::Create(kind) => {
+            let typed = crate::typed::destination(kind, &arguments.text("name"));
+            void(
+                admin
+                    .create_destination(typed.map_err(|it| AdminError::Invalid(it.message))?)
+                    .await,
+            )?
+        }
         Action::Delete(kind) => void(admin.delete_destination(destination(kind)).await)?,
         Action::Query(kind) => query(admin, kind, &arguments).await?,
         Action::CreateDurable => create_durable(admin, &arguments).await?,

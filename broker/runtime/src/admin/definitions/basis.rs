@@ -200,7 +200,8 @@ impl Effective {
         let login_refusal = login_refusal.filter(|_| own.generated_user.is_none());
         let mut sources = load_sources(&config)?;
         sources.is_defined = !basis.is_files();
-        sources.disablings = Disablings::of(basis.version(), &config.authentication.disabled_users);
+        sources.disablings = Disablings::of(basis.version(), &config.authentication);
+        sources.is_pending = matches!(basis, Basis::Pending);
         if config.authentication.issuers.is_empty() {
             sources
                 .disabled_issuers

@@ -1,5 +1,6 @@
 //! Answers the calls that read the definitions. Work that grows with their size runs on the blocking pool.
 
+mod logins;
 mod plan;
 mod update;
 
@@ -132,7 +133,9 @@ fn list(
         .iter()
         .skip(request.offset.try_into().unwrap_or(usize::MAX));
     let page = page.take(page_size(request.limit, PAGE_MAX));
+    let disabled = current.definitions.disabled_users();
     let entries = page.map(|&(entry, position)| wire::DefinitionEntry {
+        is_disabled: entry.kind().ends_with("user") && disabled.contains(entry.name()),
         kind: entry.kind().to_owned(),
         name: entry.name().to_owned(),
         json: entry.to_json(),

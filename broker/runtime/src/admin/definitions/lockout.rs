@@ -6,16 +6,27 @@ use replicamq_config::{Config, Definitions, Issuer, UserKind};
 
 const REMEDY: &str = "a user with a password must be in one of the admin_groups";
 
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Requester {
+    /// It has logged in. A local command that needed no login keeps working without any administrator.
+    pub(super) has_login: bool,
+    pub(super) is_restoring: bool,
+}
+
 /// Compares the effective configurations before and after a change from `old` to `definitions`. Returns warnings.
 pub(super) fn check(
     before: &Config,
     after: &Config,
     old: &Definitions,
     definitions: &Definitions,
+    requester: Requester,
 ) -> Result<Vec<String>, String> {
-    let mut warnings = Vec::from_iter(check_administrators(before, after)?);
+    let mut warnings = Vec::from_iter(check_administrators(before, after, requester)?);
+    let is_local_undo =
+        requester.is_restoring && after.cluster.is_none() && after.exposed_clients().is_none();
     // This node's own `client_login` is no substitute, because the other nodes may lack it.
     if !definitions.decides_login()
+        && !is_local_undo
         && (old.requires_login() || old.waives_login() && after.exposed_clients().is_some())
     {
         return Err("this change leaves no user, so any client could connect: set require_login to true or false explicitly".to_owned());
@@ -78,7 +89,11 @@ pub(super) fn check(
     Ok(warnings)
 }
 
-fn check_administrators(before: &Config, after: &Config) -> Result<Option<String>, String> {
+fn check_administrators(
+    before: &Config,
+    after: &Config,
+    requester: Requester,
+) -> Result<Option<String>, String> {
     if is_open(after) && !is_open(before) {
         return Err(format!(
             "this change leaves no administrator, so admin commands from loopback would need no login: {REMEDY}"
@@ -100,6 +115,13 @@ fn check_administrators(before: &Config, after: &Config) -> Result<Option<String
         return Ok(has_local_administrator(before).then(|| warning.to_owned()));
     }
     let had_login = has_local_administrator(before) || !external_admin_groups(before).is_empty();
+    if has_built_in(before)
+        && before.security_token.is_none()
+        && (requester.has_login || !is_open(after))
+        && new.is_empty()
+    {
+        return Err("this change would lock out every administrator, because the built-in user admin ends with the first user: first name a group in admin_groups, the admin role in the settings, and add a user with a password to that group".to_owned());
+    }
     if is_open(after) || !had_login && !is_open(before) {
         return Ok(Some(format!(
             "no administrator can log in to the console: {REMEDY}"
@@ -156,12 +178,15 @@ fn external_admin_groups(config: &Config) -> Vec<&String> {
 
 /// Whether the built-in user, or a defined user with the admin role, can log in with a password.
 fn has_local_administrator(config: &Config) -> bool {
+    has_built_in(config) || !local_administrators(config).is_empty()
+}
+
+pub(super) fn has_built_in(config: &Config) -> bool {
     let own = &config.authentication;
-    let has_built_in = match config.security_token {
+    match config.security_token {
         Some(_) => config.admin_token_login,
         None => !own.is_required() && own.console.is_empty(),
-    };
-    has_built_in || !local_administrators(config).is_empty()
+    }
 }
 
 fn local_administrators(config: &Config) -> BTreeSet<&str> {

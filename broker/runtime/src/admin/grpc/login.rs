@@ -124,6 +124,7 @@ fn refusal(error: &LoginError) -> Status {
         LoginError::Denied => Status::unauthenticated(message),
         LoginError::Throttled(_) => Status::resource_exhausted(message),
         LoginError::Unavailable(_) => Status::unavailable(message),
+        LoginError::NoRole => Status::permission_denied(message),
     }
 }
 

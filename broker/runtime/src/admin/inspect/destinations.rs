@@ -28,7 +28,7 @@ const DEAD_LETTER_QUEUE: &str = "dead_letter_queue";
 /// The `kind` that lists only stuck queues.
 const STUCK_QUEUE: &str = "stuck_queue";
 
-/// A queue is stuck when a message has waited for this long, and none has left meanwhile.
+/// A queue is stuck when a message has waited for this long, and none has left the queue or one of its consumers.
 const STUCK_MS: u64 = 60_000;
 
 /// A destination, and whether its age still has to be read.
@@ -181,8 +181,15 @@ impl AdminHandle {
         self.read_ages(&mut one, AGES_TIMEOUT).await;
         let [(mut status, _)] = one;
         self.monitor().add_rates([&mut status]);
+        let mut stalls = stalls::problems(&status, &found);
+        if !status.is_dead_letter_queue && stalls.iter().any(|it| it.code == "no_consumer") {
+            stalls::mention_bridges(
+                &mut stalls,
+                &self.own_network(&wire::NetworkRequest {}).await?,
+            );
+        }
         Ok(wire::DestinationDetail {
-            stalls: stalls::problems(&status, &found),
+            stalls,
             status: Some(status),
             ..effective::detail(&self.current_config(), &named, &enforced)
         })

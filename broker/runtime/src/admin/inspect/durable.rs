@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use prost::Message as _;
-use replicamq_core::admin::{MessagePage, QueuedMessage, Request, Response};
+use replicamq_core::admin::{MessagePage, QueuedMessage, Request, Response, arrival_ms};
 use replicamq_proto::admin::v1 as wire;
 use replicamq_proto::archive::v1::{Cursor, ExportRequest, Target, TargetKind};
 use replicamq_transport::clock;
@@ -151,12 +151,17 @@ impl AdminHandle {
     ) -> Result<wire::PurgeDurableResponse, AdminError> {
         let selector = self.parse_selector(&request.selector)?;
         let mut backlog = Backlog::new(&request.client_id, &request.name, &request.from)?;
-        let mut response = wire::PurgeDurableResponse::default();
+        let mut response = wire::PurgeDurableResponse {
+            began_ms: clock::unix_ms(),
+            ..Default::default()
+        };
+        let is_late =
+            |one: &QueuedMessage| (1..arrival_ms(&one.message)).contains(&request.arrived_by_ms);
         let deadline = clock::now() + STEP_TIME;
         loop {
             let mut page = backlog.page(self).await?;
             for one in std::mem::take(&mut page.messages) {
-                if is_selected(selector.as_ref(), &one).await {
+                if !is_late(&one) && is_selected(selector.as_ref(), &one).await {
                     page.messages.push(one);
                 }
             }

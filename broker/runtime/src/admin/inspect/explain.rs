@@ -24,6 +24,19 @@ impl AdminHandle {
         let name = required("user", &request.user)?;
         // A replica's users may differ from the master's.
         self.on_master(|_| Ok(())).await?;
+        if self
+            .current_config()
+            .authentication
+            .disabled_users
+            .contains(&name)
+        {
+            return Ok(wire::Explanation {
+                reason: "the user is disabled, and cannot log in".to_owned(),
+                groups: self.authenticator().listed_groups(&name).await,
+                user: name,
+                ..Default::default()
+            });
+        }
         let principal = match &request.groups[..] {
             [] => self.client_named(&name).await?,
             groups if groups.len() > GROUPS_MAX => {

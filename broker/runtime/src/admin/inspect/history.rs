@@ -9,7 +9,7 @@ mod forms;
 use std::time::Duration;
 
 use replicamq_core::admin::{Destination, Request, Response};
-use replicamq_core::history::{self, Change, Located, Outline, Page, Replay, Summary};
+use replicamq_core::history::{self, Change, Located, Outline, Page, Replay, Restorable, Summary};
 use replicamq_core::{Address, DestinationKind};
 use replicamq_proto::admin::v1 as wire;
 use replicamq_transport::clock;
@@ -17,6 +17,7 @@ use replicamq_transport::clock;
 pub(in crate::admin) use self::change::history_audit;
 pub(super) use self::copy::queued;
 use self::filter::{Filter, parse_destination};
+use super::stalls::counted;
 use super::{STORED_PAGE_MAX, TURN_ENTRIES_MAX, mismatched, page_size, parse_cursor, searcher};
 use crate::admin::query::paging::{self, visit_pages};
 use crate::admin::{AdminError, AdminHandle, budget};
@@ -68,6 +69,25 @@ pub(super) async fn outline(
             return Ok(outline);
         }
         tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// What the console and the commands say before a deletion.
+fn promise(plan: &Restorable) -> String {
+    let (all, limit) = (counted(plan.messages, "message"), plan.limit);
+    let time = humantime::format_duration(Duration::from_millis(plan.retention_ms));
+    let condition = "unless new messages need the space first";
+    match plan.restorable {
+        _ if plan.retention_ms == 0 => format!("This cannot be undone, because of {limit}."),
+        some if some == plan.messages => {
+            format!("History can restore {all} for up to {time}, {condition}.")
+        }
+        0 => format!(
+            "History may keep none of the {all}, because of {limit}. It keeps the newest, as far as they fit."
+        ),
+        some => format!(
+            "History can restore at least {some} of {all}, because of {limit}. It keeps the newest for up to {time}, {condition}."
+        ),
     }
 }
 
@@ -186,9 +206,14 @@ impl AdminHandle {
             return Ok(wire::RestorableResponse::default());
         }
         Ok(wire::RestorableResponse {
+            promise: if request.operation == 0 {
+                promise(&found)
+            } else {
+                String::new()
+            },
             messages: found.messages,
             restorable: found.restorable,
-            is_estimate: found.is_estimate,
+            is_estimate: false,
             limit: found.limit.to_owned(),
             retention_ms: found.retention_ms,
             destinations: found.destinations,

@@ -87,10 +87,14 @@ fn peer(status: PeerStatus) -> wire::NetworkPeer {
         duplicates: status.duplicates,
         unconfirmed: status.unconfirmed,
         stalled,
-        is_releasable: stalled > 0 || !is_served && status.durables > 0,
+        is_releasable: stalled > 0
+            || !is_served && status.durables > 0
+            || direction == "disconnected",
         consumers: status.consumers,
         durables: status.durables,
         collected: status.collected,
+        lost_ms: status.lost_ms,
+        stranded: status.stranded,
         demand_received: status.demand_received,
         demand_sent: status.demand_sent,
         forward_rate: 0.0,

@@ -58,7 +58,7 @@ impl AdminHandle {
                 let (message, job) = (queued(&stored), job(stored));
                 bytes += message.bytes;
                 if !self.caller.sees_address(&job.destination)
-                    || !is_found(&[&job.id, &job.destination])
+                    || !is_found(&[&job.id, &job.destination, &message.message.id])
                     || !is_selected(selector.as_ref(), &message).await
                 {
                     continue;

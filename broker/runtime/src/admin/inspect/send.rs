@@ -27,7 +27,11 @@ impl AdminHandle {
             .map_err(|error| invalid(&error.to_string()))?;
         let address = to.to_string();
         // In the form of a JMS client's ids: a connection, a session, a producer and a sequence number.
-        let id = format!("ID:admin-{:024x}:1:1:1:1", rand::random::<u128>() >> 32);
+        let number = request
+            .submission
+            .first_chunk()
+            .map_or_else(rand::random, |it| u128::from_be_bytes(*it));
+        let id = format!("ID:admin-{:024x}:1:1:1:1", number >> 32);
         let message = message(request)?.with_id(&id);
         self.on_master(|_| Ok(())).await?;
         // The role has been checked, so permission rules do not apply. The name is still the caller's.

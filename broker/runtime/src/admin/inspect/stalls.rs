@@ -25,6 +25,21 @@ pub(super) fn problems(status: &wire::DestinationStatus, stalls: &[Stall]) -> Ve
     problems
 }
 
+/// Points a queue without consumers to the bridges that are down, behind which its consumers may be.
+pub(super) fn mention_bridges(problems: &mut [wire::Problem], network: &wire::NetworkStatus) {
+    let is_down = network.addresses.iter().any(|it| it.state == "failed")
+        || network
+            .peers
+            .iter()
+            .any(|it| !it.is_connected && it.lost_ms == 0);
+    for problem in problems
+        .iter_mut()
+        .filter(|it| is_down && it.code == "no_consumer")
+    {
+        problem.remedy.insert_str(0, "A bridge is down. If this queue's consumers are on another broker, see `replicamq network list`. Otherwise: ");
+    }
+}
+
 fn problem(code: &str, severity: &str, summary: String, remedy: &str) -> wire::Problem {
     wire::Problem {
         code: code.to_owned(),
@@ -70,6 +85,15 @@ fn describe(status: &wire::DestinationStatus, stall: &Stall) -> wire::Problem {
             } else {
                 "Start a consumer, or check that it uses exactly this name and may read the queue."
             },
+        ),
+        Stall::BridgeLost { broker, messages } => (
+            "bridge_lost",
+            "warning",
+            format!(
+                "The bridge to broker {broker:?}, whose consumers read this queue, is down, so there is no consumer for {}.",
+                counted(*messages, "waiting message")
+            ),
+            "Check that broker and the connection to it. See `replicamq network list`.",
         ),
         Stall::AwaitingConsumers => (
             "awaiting_consumers",

@@ -49,6 +49,11 @@ pub(in crate::admin) fn network_problems(network: &NetworkStatus) -> Vec<Problem
             peers().filter_map(unconfirmed),
             "They are forwarded when it reconnects. If it will never return, or has returned with another id, run `replicamq network release`.",
         ),
+        warnings(
+            "bridge_lost",
+            peers().filter_map(lost),
+            "Check that broker and the connection to it. If it will never return, run `replicamq network release`.",
+        ),
     ]
     .concat()
 }
@@ -121,6 +126,18 @@ fn unconfirmed(peer: &NetworkPeer) -> Option<String> {
     ))
 }
 
+fn lost(peer: &NetworkPeer) -> Option<String> {
+    let messages = match peer.stranded {
+        0 => return None,
+        1 => "1 message waits".to_owned(),
+        count => format!("{count} messages wait"),
+    };
+    Some(format!(
+        "The bridge to broker {} is down, and {messages} in the queues that its consumers read.",
+        name(&peer.name)
+    ))
+}
+
 fn name(text: &str) -> String {
     shortened(text, NAME_CHARS_MAX)
 }
@@ -167,7 +184,7 @@ mod tests {
         assert_eq!(network_problems(&network), []);
         network.addresses = ["failed", "not_allowed"].map(address).into();
         network.peers[0].blocked = vec![BlockedDestination::default(); 3];
-        network.peers[1].stalled = 1;
+        (network.peers[1].stalled, network.peers[1].stranded) = (1, 2);
         for peer in &mut network.peers {
             peer.has_duplicate_name = true;
         }
@@ -179,6 +196,7 @@ mod tests {
             "duplicate_broker_name",
             "bridge_blocked",
             "peer_unconfirmed",
+            "bridge_lost",
         ];
         assert_eq!(codes, expected);
     }

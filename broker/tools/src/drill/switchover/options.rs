@@ -45,11 +45,11 @@ pub(in crate::drill) struct SwitchoverArgs {
     pub(super) rounds: NonZeroU32,
 
     /// Fail if a switchover has not finished, or messages are still missing, after this long
-    #[arg(long, default_value = "30s", value_name = "TIME")]
+    #[arg(long, default_value = "30s", value_name = "TIME", value_parser = replicamq_config::parse_duration)]
     pub(super) timeout: Interval,
 
     /// Fail if the standby site has not caught up after this long
-    #[arg(long, default_value = "2m", value_name = "TIME")]
+    #[arg(long, default_value = "2m", value_name = "TIME", value_parser = replicamq_config::parse_duration)]
     pub(super) catch_up_timeout: Interval,
 
     /// Print a JSON object for each round and one for the summary
@@ -85,7 +85,7 @@ pub(in crate::drill) struct SwitchoverArgs {
     size: u32,
 
     /// How long the load runs before and after each switchover
-    #[arg(long, default_value = "1s", value_name = "TIME", help_heading = "Load")]
+    #[arg(long, default_value = "1s", value_name = "TIME", help_heading = "Load", value_parser = replicamq_config::parse_duration)]
     pub(super) load: Interval,
 }
 

@@ -16,6 +16,8 @@ use crate::terminal;
 const RECORDING_TIME: Duration = Duration::from_mins(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
+const CONDITION: &str = ", unless new messages need the space first";
+
 #[derive(Debug)]
 pub(crate) struct Undo {
     /// The number for every step of the deletion.
@@ -54,18 +56,10 @@ impl Undo {
     /// What history could restore, unless there is nothing to delete.
     pub(crate) fn prediction(&self) -> Option<String> {
         let plan = self.plan.as_ref().filter(|it| it.messages > 0)?;
-        let (all, limit) = (counted(plan.messages, "message"), &plan.limit);
-        Some(if plan.retention_ms == 0 {
-            format!("This cannot be undone, because of {limit}.")
-        } else if plan.restorable < plan.messages {
-            let some = plan.restorable;
-            format!("History can restore only about {some} of {all}, because of {limit}.")
-        } else if plan.is_estimate {
-            format!("History can probably restore {all}, unless {limit} is too small for them.")
-        } else {
-            let kept = duration(plan.retention_ms);
-            format!("History can restore {all} for up to {kept}.")
-        })
+        // A master of release 0.5.0 words no promise.
+        let is_final = plan.promise.is_empty() && plan.retention_ms == 0;
+        let old = is_final.then(|| format!("This cannot be undone, because of {}.", plan.limit));
+        old.or_else(|| Some(plan.promise.clone()).filter(|it| !it.is_empty()))
     }
 
     /// Asks whether to delete `what`. A script gets only the warning that some messages will be lost.
@@ -86,6 +80,29 @@ impl Undo {
         }
         let count = counted(plan.messages, "message");
         confirm.deletion(&format!("{what} ({count})"), access)
+    }
+
+    /// Asks again if a queue or subscription that is to be deleted has grown while the question was open.
+    pub(crate) async fn confirm_growth(
+        &self,
+        confirm: Confirm,
+        what: &str,
+        client: &RetryingClient,
+    ) -> anyhow::Result<()> {
+        let Some(shown) = self.plan.as_ref().filter(|_| confirm.asks()) else {
+            return Ok(());
+        };
+        let plan = client.call(&self.subject, Client::restorable).await?;
+        if plan.messages <= shown.messages {
+            return Ok(());
+        }
+        let arrived = counted(plan.messages - shown.messages, "more message");
+        terminal::remark(&format!("Meanwhile, {arrived} arrived. {}", plan.promise));
+        let count = counted(plan.messages, "message");
+        confirm.deletion(
+            &format!("{what} ({count}, and any that still arrive)"),
+            client.access(),
+        )
     }
 
     fn is_recorded(&self) -> bool {
@@ -148,10 +165,13 @@ impl Undo {
         let (promise, which) = match kept {
             0 => return vec!["History has no space for any of them.".to_owned()],
             _ if kept < deleted => (
-                format!("History has only {kept} of them, for up to {time}."),
+                format!("History has only {kept} of them, for up to {time}{CONDITION}."),
                 "those",
             ),
-            _ => (format!("History keeps them for up to {time}."), "them"),
+            _ => (
+                format!("History keeps them for up to {time}{CONDITION}."),
+                "them",
+            ),
         };
         let place = if self.subject.is_durable {
             " to a queue"

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 
 use crate::api::admin::{ConsumerStatus, Destination, Failure, Stall};
 use crate::broker::Broker;
+use crate::broker::network::lost::LostPeers;
 use crate::broker::outbound::expiry::LOOKS_MAX;
 use crate::state::connection::{Source, Subscription};
 use crate::state::queue::feed::{Feed, Lane, Owner};
@@ -71,7 +72,13 @@ impl Broker {
         }
         let messages = waiting;
         let Some(first) = feed.consumers.get(0) else {
-            return Some(Stall::NoConsumer { messages });
+            let lost = LostPeers::new(self).consumer_of(target);
+            return Some(
+                lost.map_or(Stall::NoConsumer { messages }, |broker| Stall::BridgeLost {
+                    broker,
+                    messages,
+                }),
+            );
         };
         if feed.is_held_back() {
             return Some(Stall::AwaitingConsumers);
@@ -170,9 +177,9 @@ impl Broker {
         next
     }
 
-    /// The consumers that have held messages of a feed for the longest time without settling one.
-    fn unacknowledged(&self, key: Key<Feed>, target: Target) -> impl Iterator<Item = Stall> {
-        let stalled = self.feeds[key].consumers.iter().filter_map(|member| {
+    /// The consumers that hold messages of a feed and have settled none lately, each with that time.
+    fn holding(&self, key: Key<Feed>) -> impl Iterator<Item = (u64, Key<Subscription>)> {
+        self.feeds[key].consumers.iter().filter_map(move |member| {
             let consumer = self.head(*member);
             let settled = settled_while_holding(consumer);
             let stalled_ms = consumer.usage.stalled_ms(settled, self.now_ms);
@@ -180,8 +187,19 @@ impl Broker {
             (stalled_ms >= UNACKNOWLEDGED_MS
                 && held.any(|entry| consumer.source_of(entry) == Source::Feed(key)))
             .then_some((stalled_ms, *member))
-        });
-        let mut stalled: Vec<_> = stalled.collect();
+        })
+    }
+
+    pub(super) fn longest_hold_ms(&self, key: Key<Feed>) -> u64 {
+        if self.feeds[key].in_flight == 0 {
+            return 0;
+        }
+        self.holding(key).map(|(ms, _)| ms).max().unwrap_or(0)
+    }
+
+    /// The consumers that have held messages of a feed for the longest time without settling one.
+    fn unacknowledged(&self, key: Key<Feed>, target: Target) -> impl Iterator<Item = Stall> {
+        let mut stalled: Vec<_> = self.holding(key).collect();
         stalled.sort_by_key(|(stalled_ms, _)| Reverse(*stalled_ms));
         let named = stalled.into_iter().take(NAMED_MAX);
         named.map(move |(stalled_ms, member)| Stall::Unacknowledged {

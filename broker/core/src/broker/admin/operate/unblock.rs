@@ -46,6 +46,7 @@ const DONE: Outcome = Outcome::Step(Progress {
     homeless: 0,
     from: 0,
     to: 0,
+    queue_id: 0,
     is_done: true,
 });
 

@@ -9,10 +9,25 @@ use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::broker::subscriptions::durable::Terms;
 use crate::keyspace::durable;
+use crate::state::queue::feed::Owner;
 use crate::state::topic::collection::DurableKey;
 use crate::state::transaction::Target;
 
 impl Broker {
+    /// Creates a destination for an operator, who expects it to stay.
+    pub(super) fn provision(&mut self, destination: &Destination) -> Result<u64, Failure> {
+        let count = self.create_destination(destination)?;
+        match self.existing(destination)? {
+            Target::Queue(key) => {
+                if let Owner::Queue(queue) = &mut self.feeds[key].owner {
+                    queue.record.is_provisioned = true;
+                }
+            }
+            Target::Topic(key) => self.topics[key].record.is_provisioned = true,
+        }
+        Ok(count)
+    }
+
     pub(super) fn create_destination(&mut self, destination: &Destination) -> Result<u64, Failure> {
         let is_new = self.existing(destination).is_err();
         // The record lets an empty destination survive a failover.

@@ -7,6 +7,7 @@ use prost::Message as _;
 use replicamq_proto::store::v1::{Header, Origin, Party};
 
 use super::Step;
+use super::prediction::Prediction;
 use super::read::{Pairs, Read};
 use crate::api::address::DestinationKind;
 use crate::api::admin::{Destination, Failure, Response};
@@ -15,13 +16,8 @@ use crate::api::refusal::Refusal;
 use crate::broker::Broker;
 use crate::history::{Change, Located, Page, REPLAY_OF, Replay, Replayed, Request, Restorable};
 use crate::keyspace::history::{entry_keys, index_key};
-use crate::state::connection::Source;
-use crate::state::entry::cost;
-use crate::state::history::ENTRY_OVERHEAD_BYTES;
 use crate::state::history::index::position_in;
-use crate::state::queue::feed::Feed;
-use crate::state::transaction::{Prepared, Target};
-use crate::util::slab::Key;
+use crate::state::transaction::Prepared;
 
 const MATCHES_MAX: usize = 200;
 const SKIPPED_MAX: usize = 2_000;
@@ -73,68 +69,7 @@ impl Broker {
                 self.durable_feeds(*known.ok_or(Refusal::DurableUnknown { name })?)
             }
         };
-        let mut whole = Restorable::default();
-        for key in feeds {
-            let waiting = self
-                .backlog_of(key)
-                .saturating_sub(self.feeds[key].in_flight);
-            let left = selected.map_or(waiting, |it| it.saturating_sub(whole.messages));
-            self.predict_part(key, left.min(waiting), &mut whole);
-        }
-        Ok(whole)
-    }
-
-    /// The messages of a queue or of a durable subscription.
-    fn backlog_of(&self, key: Key<Feed>) -> u64 {
-        match self.target_of(Source::Feed(key)) {
-            Some(Target::Queue(_)) => self.feeds[key].depth(),
-            _ => self.depth_of(key),
-        }
-    }
-
-    fn predict_part(&self, key: Key<Feed>, messages: u64, whole: &mut Restorable) {
-        let feed = &self.feeds[key];
-        whole.messages += messages;
-        let obstacle = self.obstacle_to_recording(key).or_else(|| {
-            (!feed.policy.history_bodies).then_some("the policy, which keeps no bodies in history")
-        });
-        if let Some(obstacle) = obstacle {
-            whole.limit = obstacle;
-            return;
-        }
-        let target = self.target_of(Source::Feed(key));
-        let target = target.expect("a feed with history has a destination");
-        whole.retention_ms = whole.retention_ms.max(feed.policy.retention_ms(true));
-        let volatile = feed.volatile_bytes as u64;
-        let (depth, stored, is_freed) = match target {
-            Target::Queue(_) => (feed.depth(), feed.bytes().saturating_sub(volatile), true),
-            Target::Topic(topic) => {
-                let topic = &self.topics[topic];
-                let depth = self.topic_depth(topic).max(self.depth_of(key));
-                (depth, topic.record.bytes, topic.durables.len() == 1)
-            }
-        };
-        let saved = (cost(0) - ENTRY_OVERHEAD_BYTES) as u64 * self.backlog_of(key);
-        let all_bytes = (stored + volatile).saturating_sub(saved);
-        let average = all_bytes.div_ceil(depth.max(1)).max(1);
-        let freed = if messages < depth {
-            stored / depth * messages
-        } else {
-            stored
-        };
-        let free = self.history_space(if is_freed { freed } else { 0 });
-        let destination = self.address(target).to_string();
-        let shortfall = |bytes| {
-            self.history
-                .shortfall((&destination, &feed.policy), bytes, free)
-        };
-        let Some((_, limit)) = shortfall(all_bytes) else {
-            whole.restorable += messages;
-            return;
-        };
-        (whole.is_estimate, whole.limit) = (true, limit);
-        let kept = shortfall(all_bytes.min(average.saturating_mul(messages)));
-        whole.restorable += kept.map_or(messages, |(bytes, _)| messages.min(bytes / average));
+        Ok(Prediction::of(self, &feeds, selected))
     }
 
     pub(super) fn begin_history_request(&mut self, request: Request) -> Result<Step, Failure> {
@@ -261,13 +196,12 @@ impl Broker {
             .into(),
         );
         message.destination = queue.to_string();
-        let key = message.origin.take().map(|it| it.duplicate_key);
-        message.origin = key.filter(|it| !it.is_empty()).map(|duplicate_key| {
-            Box::new(Origin {
-                duplicate_key,
-                ..Origin::default()
-            })
+        let kept = message.origin.take().map(|it| Origin {
+            duplicate_key: it.duplicate_key,
+            failed_for: it.failed_for,
+            ..Origin::default()
         });
+        message.origin = kept.filter(|it| *it != Origin::default()).map(Box::new);
         (message.expires_ms, message.was_delivered) = (0, false);
         // The mark survives a failover, so the message must too.
         message.persistent = true;

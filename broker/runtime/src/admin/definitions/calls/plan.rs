@@ -3,6 +3,7 @@
 use replicamq_config::{Config, DefinitionKind, Definitions, Difference, EditError, Entry};
 use replicamq_proto::admin::v1 as wire;
 
+use super::logins::LoginChange;
 use crate::admin::AdminError;
 use crate::admin::definitions::stored::refused;
 use crate::admin::definitions::{DefinitionsSource, InForce, lockout, passwords};
@@ -23,6 +24,8 @@ pub(super) struct Plan {
     pub(super) changes: Vec<Difference>,
     pub(super) warnings: Vec<String>,
     pub(super) hashed: Vec<passwords::Hashed>,
+    pub(super) logins: LoginChange,
+    pub(super) ends_built_in_login: bool,
 }
 
 fn invalid(error: impl std::error::Error) -> AdminError {
@@ -35,6 +38,7 @@ impl Proposal {
         &self,
         current: &InForce,
         own: &Config,
+        has_login: bool,
         is_wanted: &(dyn Fn() -> bool + Sync),
     ) -> Result<Plan, AdminError> {
         let uses_files = matches!(current.source, DefinitionsSource::Files);
@@ -42,8 +46,16 @@ impl Proposal {
         let mut definitions = self.definitions(old, own, uses_files)?;
         let before = own.with_definitions(old).map_err(invalid)?;
         let after = own.with_definitions(&definitions).map_err(invalid)?;
-        let mut warnings =
-            lockout::check(&before, &after, old, &definitions).map_err(AdminError::Refused)?;
+        let requester = lockout::Requester {
+            has_login,
+            is_restoring: matches!(self, Self::Restore(..)),
+        };
+        let checked = lockout::check(&before, &after, old, &definitions, requester);
+        let mut warnings = checked.map_err(AdminError::Refused)?;
+        let ends_built_in_login = lockout::has_built_in(&before) && !lockout::has_built_in(&after);
+        if ends_built_in_login && has_login {
+            warnings.push("the built-in user admin can no longer log in: use an account that has the admin role".to_owned());
+        }
         let is_merge = matches!(self, Self::Apply(request) if !request.prune);
         if is_merge && after.permissions.is_empty() && !before.permissions.is_empty() {
             return Err(AdminError::Refused(
@@ -65,7 +77,17 @@ impl Proposal {
             (_, Some(changes)) => changes,
             (_, None) => old.diff(&definitions),
         };
+        let after = if hashed.is_empty() {
+            after
+        } else {
+            own.with_definitions(&definitions).map_err(invalid)?
+        };
         Ok(Plan {
+            logins: LoginChange {
+                before: before.authentication,
+                after: after.authentication,
+            },
+            ends_built_in_login,
             definitions,
             changes,
             warnings,

@@ -15,6 +15,18 @@ const RETRIES_MAX: usize = 64;
 
 type Outcome = Result<wire::DefinitionsUpdate, AdminError>;
 
+fn disconnection_warning(connections: u64) -> Option<String> {
+    match connections {
+        0 => None,
+        1 => Some(
+            "this change disconnects 1 client, which needs a valid login to reconnect".to_owned(),
+        ),
+        _ => Some(format!(
+            "this change disconnects {connections} clients, which need a valid login to reconnect"
+        )),
+    }
+}
+
 impl AdminHandle {
     pub(crate) async fn own_apply_definitions(
         &self,
@@ -96,10 +108,16 @@ impl AdminHandle {
             )));
         }
         let (planned, own) = (Arc::clone(proposal), self.own_config());
+        let has_login = self.caller.address.is_some() && self.caller.principal.name != "anonymous";
         // A cancelled call drops the only other reference.
-        let plan =
-            blocking(move || planned.plan(&current, &own, &|| Arc::strong_count(&planned) > 1))
-                .await?;
+        let plan = move || {
+            planned.plan(&current, &own, has_login, &|| {
+                Arc::strong_count(&planned) > 1
+            })
+        };
+        let mut plan = blocking(plan).await?;
+        let disconnects = plan.logins.disconnects(self).await?;
+        plan.warnings.extend(disconnection_warning(disconnects));
         let changed = version == 0 || !plan.changes.is_empty();
         if changed && dry_run {
             // The commit would make this check of the stored form.
@@ -139,6 +157,8 @@ impl AdminHandle {
             changed,
             changes: differences.collect(),
             warnings: plan.warnings,
+            disconnects,
+            ends_built_in_login: plan.ends_built_in_login,
         })
     }
 }

@@ -72,7 +72,7 @@ fn after(ending: &Ending) -> String {
     }
 }
 
-/// The send or the receipt from another broker, and the last move.
+/// The send or the receipt from another broker, the end of a delay, and the last move.
 fn arrival(message: &Message) -> Vec<wire::TimelineEvent> {
     let origin = message.origin.as_deref().cloned().unwrap_or_default();
     let sender = message
@@ -86,18 +86,33 @@ fn arrival(message: &Message) -> Vec<wire::TimelineEvent> {
         (None, Some(original)) => format!("Sent as a replay of {original} by {sender}"),
         (None, None) => format!("Sent by {sender}"),
     };
-    if origin.action.is_empty() {
-        return vec![event(arrival_ms(message), first)];
+    let is_moved = !origin.action.is_empty();
+    let arrived_ms = if is_moved {
+        origin.arrived_ms
+    } else {
+        arrival_ms(message)
+    };
+    let mut events = match (origin.scheduled_ms, &*origin.scheduled_id) {
+        (0, _) => vec![event(arrived_ms, first)],
+        (sent_ms, "") => vec![
+            event(sent_ms, first),
+            event(arrived_ms, "Became due".to_owned()),
+        ],
+        (sent_ms, id) => vec![
+            event(sent_ms, first),
+            event(arrived_ms, format!("Became due as a repetition of {id}")),
+        ],
+    };
+    if !is_moved {
+        return events;
     }
     let operator = name(&Party {
         user: origin.user,
         ..Party::default()
     });
     let moved = format!("{} from {} by {operator}", origin.action, origin.source);
-    vec![
-        event(origin.arrived_ms, first),
-        event(arrival_ms(message), moved),
-    ]
+    events.push(event(arrival_ms(message), moved));
+    events
 }
 
 /// Has only the arrival in its timeline.

@@ -123,6 +123,10 @@ pub(super) async fn step(
             break BASE64.encode(serde_json::json!(cursor).to_string());
         }
     };
+    // History orders its entries by destination. The copies that still wait come last.
+    search
+        .copies
+        .sort_by_key(|it| (it.ended_ms == 0, it.ended_ms));
     let is_miss = next.is_empty() && !has_found;
     Ok(wire::FindMessageResponse {
         next,

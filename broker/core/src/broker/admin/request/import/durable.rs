@@ -3,7 +3,7 @@
 //! A topic stores each message once for all its subscriptions. Imported messages join that log, and the same batch
 //! marks their range as finished in every other subscription of the topic.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use prost::Message as _;
@@ -18,6 +18,7 @@ use crate::broker::subscriptions::durable::Terms;
 use crate::compatibility::Compatibility;
 use crate::keyspace::durable;
 use crate::selector::as_written;
+use crate::state::entry::stored_cost;
 use crate::state::queue::feed::{Feed, Owner};
 use crate::state::topic::collection::{DurableKey, written};
 use crate::state::topic::{Publication, Topic};
@@ -56,7 +57,7 @@ impl Broker {
             let messages = numbered
                 .map(|(arrival, sequence)| Arc::new(self.stored_form(arrival, part.1, sequence)))
                 .collect();
-            self.publish_for_one(part, messages);
+            self.publish_for_some(part.0, &[part.1], messages);
         }
         Ok((count, None))
     }
@@ -167,18 +168,18 @@ impl Broker {
         part.ok_or_else(|| unfit_message(message, problem).into())
     }
 
-    /// Stores at least one message for a single durable subscription of a topic.
-    pub(in crate::broker) fn publish_for_one(
+    /// Stores at least one message for only these durable subscriptions of a topic.
+    pub(in crate::broker) fn publish_for_some(
         &mut self,
-        (key, feed): Part,
+        key: Key<Topic>,
+        feeds: &[Key<Feed>],
         messages: Vec<Arc<Message>>,
     ) {
         let first = self.topics[key].record.next_sequence;
         let sequences = first..first + messages.len() as u64;
-        let others = self.topics[key]
-            .durables
-            .iter()
-            .filter(|other| *other != feed);
+        let feeds: BTreeSet<_> = feeds.iter().collect();
+        let all = self.topics[key].durables.iter();
+        let others = all.filter(|other| !feeds.contains(other));
         for other in others.collect::<Vec<_>>() {
             self.mark(other, sequences.end - 1, &sequences);
         }
@@ -186,12 +187,14 @@ impl Broker {
             let (topic, batch) = (&mut self.topics[key], self.outbox.number());
             topic.record.next_sequence += 1;
             topic.enqueued += 1;
+            let encoded_bytes = message.encoded_len();
+            topic.usage.note_size(stored_cost(&message, encoded_bytes));
             self.traffic.enqueued += 1;
             let publication = Publication {
                 topic: key,
                 sequence,
                 from: None,
-                encoded_bytes: message.encoded_len(),
+                encoded_bytes,
                 message,
                 is_stored: true,
                 batch,
