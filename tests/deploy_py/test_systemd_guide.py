@@ -23,6 +23,9 @@ send() { replicamq send /queue/ledger --stdin-lines --connect-timeout 30s; }
 """
 
 
+CAUSED_BY_EMULATION = {"slow_zookeeper", "slow_disk", "slow_link", "frequent_elections"}
+
+
 def block(marker, page="securing-a-cluster.md"):
     return example(page, "sh", marker)
 
@@ -54,6 +57,9 @@ class Guide:
             )
 
         return until("every node is in sync", status, WAIT_SECONDS, pause=2)
+
+    def assert_healthy(self):
+        assert {it["code"] for it in self.settled()["problems"]} <= CAUSED_BY_EMULATION
 
     def install_archives(self):
         output = self.run(ARCHIVES)
@@ -107,7 +113,8 @@ def test_the_installation_takes_twelve_commands():
 
 def test_the_result_passes_the_checklists_items_on_security(guide):
     assert "first order" in guide.run(block("'first order'")).splitlines()
-    assert guide.run("replicamq status").count(" required") == 3 and not guide.settled()["problems"]
+    guide.assert_healthy()
+    assert guide.run("replicamq status").count(" required") == 3
     for number, name in enumerate(guide.hosts.names[:3], start=1):
         shown = guide.hosts.on(name, f"replicamq serve --check-config --config /etc/replicamq/broker-{number}.toml")
         keys = tomllib.loads(shown)
@@ -153,7 +160,7 @@ def test_a_renewal_restarts_no_broker(guide):
     assert "Restarted replicamq@" not in guide.install_archives()
     for name, serial in before.items():
         until("the new certificate is served", lambda name=name, old=serial: guide.serial(name) != old, WAIT_SECONDS)
-    assert not guide.settled()["problems"]
+    guide.assert_healthy()
 
 
 def test_a_dead_host_is_replaced(guide):

@@ -18,6 +18,11 @@ ssh-keygen -q -t ed25519 -N '' -f /root/.ssh/id_ed25519
 printf 'StrictHostKeyChecking no\\nUserKnownHostsFile /dev/null\\nLogLevel error\\n' >/root/.ssh/config
 """
 
+# Emulation is some twenty times as slow, so the default heartbeats of three brokers would use up both processors.
+TIMERS = """[Service]
+Environment=REPLICAMQ_HEARTBEAT=1s REPLICAMQ_LEASE=10s REPLICAMQ_SUSPICION=16s REPLICAMQ_ZK_SESSION_TIMEOUT=30s
+"""
+
 # As Debian's installer does, a host maps its own name to 127.0.1.1.
 BOOT = """
 root=/hosts/{number}/root
@@ -27,6 +32,7 @@ install -D /root/.ssh/id_ed25519.pub $root/root/.ssh/authorized_keys
 sed 's/^192.0.2.{number} /127.0.1.1 /' /etc/hosts >$root/etc/hosts.own && mv $root/etc/hosts.own $root/etc/hosts
 echo mq{number} >$root/etc/hostname && : >$root/etc/machine-id
 printf '[Match]\\nName=host0\\n[Network]\\nAddress=192.0.2.{number}/24\\n' >$root/etc/systemd/network/00-host.network
+install -D -m 0644 /hosts/timers.conf $root/etc/systemd/system/replicamq@.service.d/timers.conf
 systemctl --quiet --root=$root enable ssh
 systemd-run --quiet --unit=host-{number} --property=Delegate=yes \
     systemd-nspawn --keep-unit --register=no --boot --directory=$root --machine=mq{number} --network-bridge=hosts
@@ -39,6 +45,7 @@ class GuestHosts:
         self.names = [f"mq{number}.example.com" for number in range(1, count + 1)]
         table = "".join(f"192.0.2.{number} {name}\n" for number, name in enumerate(self.names, start=1))
         workstation.shell(f"mkdir -p /root/.ssh{NETWORK}printf {shlex.quote(table)} >>/etc/hosts")
+        workstation.write("/hosts/timers.conf", TIMERS)
         for number in range(1, count + 1):
             workstation.shell(BOOT.format(number=number))
         logins = "; ".join(f"ssh -o ConnectTimeout=20 {name} true" for name in self.names)
