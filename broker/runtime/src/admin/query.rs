@@ -55,6 +55,8 @@ impl AdminHandle {
                         }
                         complete(&mut status, told);
                     }
+                    // The master has stepped down since this node learned its address.
+                    Ok(_) if status.master.is_empty() => {}
                     Ok(other) => status.incomplete = mistaken(&status.master, &master, &other.node),
                     Err(error) => status.incomplete = error.to_string(),
                 }

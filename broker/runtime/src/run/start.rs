@@ -310,6 +310,10 @@ impl Process {
                 heartbeat_ms: milliseconds(config.intervals.heartbeat),
                 lease_ms: milliseconds(config.intervals.lease),
                 suspicion_ms: milliseconds(config.intervals.suspicion),
+                // Otherwise a longer lease would not help a master through a longer pause.
+                step_down_ms: usual
+                    .step_down_ms
+                    .max(milliseconds(config.intervals.suspicion)),
                 unapplied_bytes_max: usual.unapplied_bytes_max.min(in_flight),
                 ..usual
             },
