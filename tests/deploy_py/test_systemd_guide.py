@@ -14,10 +14,11 @@ from support.services.systemd_machine import booted
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(2 * 3600)]
 
-# The sender resends what was not confirmed, and fails if it has to give up.
+# The sender resends what was not confirmed, and fails if it has to give up. It is slow, because each new log
+# position makes all nodes read ZooKeeper, which emulation cannot sustain every second.
 LEDGER = """
 rm -f stop; first=$(($(wc -l <sent) + 1))
-numbers() { for ((number = first; ; number++)); do [ ! -e stop ] || break; echo $number | tee -a sent; sleep 1; done; }
+numbers() { for ((number = first; ; number++)); do [ ! -e stop ] || break; echo $number | tee -a sent; sleep 9; done; }
 send() { replicamq send /queue/ledger --stdin-lines --connect-timeout 30s; }
 (numbers | send && echo finished || echo failed) >ledger.log 2>&1 &
 """
@@ -120,7 +121,7 @@ def test_the_result_passes_the_checklists_items_on_security(guide):
         keys = tomllib.loads(shown)
         assert keys["zk_tls_ca"] and all(re.match("ssl|https", keys[key]) for key in ("openwire", "stomp", "admin"))
         assert guide.ports(name) - guide.image_ports <= {2281, 2888, 3888, 8161, 61614, 61617, 61619}
-        readable = guide.hosts.on(name, "runuser -u nobody -- find /etc/replicamq -type f -readable -printf '%f '")
+        readable = guide.hosts.on(name, "cd /; runuser -u nobody -- find /etc/replicamq -type f -readable -printf '%f '")
         assert set(readable.split()) == {
             f"broker-{number}.toml",
             f"broker-{number}.pem",
@@ -180,6 +181,9 @@ def test_a_dead_host_is_replaced(guide):
 
 
 def test_the_ledger_is_complete(guide):
+    # The sender was started with the addresses of the first three hosts.
+    if guide.settled()["master"] == "broker-4":
+        guide.run("replicamq cluster transfer broker-1")
     guide.stop_ledger()
     guide.assert_ledger()
 

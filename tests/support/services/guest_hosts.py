@@ -20,7 +20,7 @@ printf 'StrictHostKeyChecking no\\nUserKnownHostsFile /dev/null\\nLogLevel error
 
 # Emulation is some twenty times as slow, so the default heartbeats of three brokers would use up both processors.
 TIMERS = """[Service]
-Environment=REPLICAMQ_HEARTBEAT=1s REPLICAMQ_LEASE=10s REPLICAMQ_SUSPICION=16s REPLICAMQ_ZK_SESSION_TIMEOUT=30s
+Environment=REPLICAMQ_HEARTBEAT=500ms REPLICAMQ_LEASE=10s REPLICAMQ_SUSPICION=16s REPLICAMQ_ZK_SESSION_TIMEOUT=30s
 """
 
 # As Debian's installer does, a host maps its own name to 127.0.1.1.
