@@ -376,9 +376,18 @@ fn every_seed_of_two_sites_keeps_the_invariants() {
 
 #[test]
 fn every_seed_removes_only_what_java_clients_finished() {
-    let Some(batch) = run_batch(JMS, JMS_SEEDS) else {
+    let Some(mut batch) = run_batch(JMS, JMS_SEEDS) else {
         return;
     };
+    // Few seeds make a client suppress a duplicate, so a full batch continues until one has.
+    let next = number("FROM").unwrap_or(0) + batch.seeds;
+    for seed in next..next + 10 * JMS_SEEDS {
+        if batch.seeds < JMS_SEEDS || batch.figures.jms.suppressed > 0 {
+            break;
+        }
+        batch.add(JMS, &(JMS.simulate)(seed, false));
+        assert!(batch.failed.is_empty(), "{}", JMS.report(seed, LINES));
+    }
     let jms = batch.figures.jms;
     tell(&format!("{jms:?}"));
     if batch.seeds >= JMS_SEEDS {
