@@ -121,7 +121,9 @@ def test_the_result_passes_the_checklists_items_on_security(guide):
         keys = tomllib.loads(shown)
         assert keys["zk_tls_ca"] and all(re.match("ssl|https", keys[key]) for key in ("openwire", "stomp", "admin"))
         assert guide.ports(name) - guide.image_ports <= {2281, 2888, 3888, 8161, 61614, 61617, 61619}
-        readable = guide.hosts.on(name, "cd /; runuser -u nobody -- find /etc/replicamq -type f -readable -printf '%f '")
+        readable = guide.hosts.on(
+            name, "cd /; runuser -u nobody -- find /etc/replicamq -type f -readable -printf '%f '"
+        )
         assert set(readable.split()) == {
             f"broker-{number}.toml",
             f"broker-{number}.pem",
@@ -183,7 +185,8 @@ def test_a_dead_host_is_replaced(guide):
 def test_the_ledger_is_complete(guide):
     # The sender was started with the addresses of the first three hosts.
     if guide.settled()["master"] == "broker-4":
-        guide.run("replicamq cluster transfer broker-1")
+        # In emulation, the role moves after the command has stopped waiting.
+        guide.run("replicamq cluster transfer broker-1 || true")
     guide.stop_ledger()
     guide.assert_ledger()
 
