@@ -184,10 +184,10 @@ def test_a_dead_host_is_replaced(guide):
 
 def test_the_ledger_is_complete(guide):
     # The sender was started with the addresses of the first three hosts.
-    if guide.settled()["master"] == "broker-4":
-        # In emulation, the role moves after the command has stopped waiting.
-        guide.run("replicamq cluster transfer broker-1 || true")
+    guide.hosts.on("mq4.example.com", "systemctl stop replicamq@broker-4")
     guide.stop_ledger()
+    guide.hosts.on("mq4.example.com", "systemctl start replicamq@broker-4")
+    guide.settled()
     guide.assert_ledger()
 
 

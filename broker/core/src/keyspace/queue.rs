@@ -12,6 +12,7 @@ pub(crate) const KIND: u8 = b'q';
 
 /// Written with every batch that touches the queue.
 #[derive(Clone, PartialEq, prost::Message)]
+#[expect(clippy::struct_excessive_bools, reason = "a stored format")]
 pub(crate) struct Record {
     #[prost(string, tag = "1")]
     pub(crate) name: String,

@@ -410,9 +410,10 @@ impl Broker {
             | Action::Unblock { .. }
             | Action::EndDurable { .. } => return Ok(None),
         };
-        let returned = match operation.action {
-            Action::Retry => Return::of(self, &mut message)?,
-            _ => None,
+        let returned = if matches!(operation.action, Action::Retry) {
+            Return::of(self, &mut message)?
+        } else {
+            None
         };
         if operation.dry_run {
             return Ok(None);

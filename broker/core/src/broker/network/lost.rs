@@ -7,6 +7,7 @@ use crate::broker::Broker;
 use crate::keyspace::network::PeerRecord;
 use crate::pattern::Pattern;
 use crate::state::network::{Link, Remote};
+use crate::state::queue::feed::Feed;
 use crate::state::transaction::Target;
 use crate::util::slab::Key;
 
@@ -93,7 +94,7 @@ impl<'a> LostPeers<'a> {
         let feeds = queues.into_iter().map(|it| &broker.feeds[it]);
         feeds
             .filter(|it| it.consumers.is_empty())
-            .map(|it| it.depth())
+            .map(Feed::depth)
             .sum()
     }
 

@@ -36,7 +36,7 @@ impl LoginChange {
         };
         let (accounts, mut count) = ([&self.before, &self.after].map(passwords), 0);
         visit_pages(page, |it| {
-            count += u64::from(self.ends(&it.peer, &accounts, admin))
+            count += u64::from(self.ends(&it.peer, &accounts, admin));
         })
         .await?;
         Ok(count)

@@ -93,18 +93,16 @@ pub(super) async fn step(
         form,
         mut has_found,
     } = cursor;
-    let (mut search, deadline) = (
-        Search {
-            admin,
-            forms: forms::of(&id),
-            form,
-            began_ms,
-            examined,
-            copies: Vec::new(),
-            bytes: 0,
-        },
-        clock::now() + time,
-    );
+    let deadline = clock::now() + time;
+    let mut search = Search {
+        admin,
+        forms: forms::of(&id),
+        form,
+        began_ms,
+        examined,
+        copies: Vec::new(),
+        bytes: 0,
+    };
     let next = loop {
         stage = search.advance(stage).await?;
         has_found |= !search.copies.is_empty();
