@@ -286,7 +286,7 @@ impl Store {
         self.progress.holds.repeating(pace::now())
     }
 
-    /// For each living [`LogHold`], how much of its limit later writes have used, in percent.
+    /// For each living `LogHold`, how much of its limit later writes have used, in percent.
     pub fn hold_usage(&self) -> BTreeMap<NodeId, u64> {
         let holds = &self.progress.holds;
         holds.usage(self.index.written_bytes(), self.options.retention_bytes)
