@@ -148,20 +148,20 @@ def test_names_are_stored_exactly_whatever_the_defaults_of_the_database(groups, 
     database = new_database(options="" if kind == "postgres" else "CHARACTER SET latin1")
     group = groups.start(database)
     producer = group.client()
+    # A subscription's name can end in a blank, but a new queue's cannot.
+    queues = [name for name in ODD_NAMES if name == name.strip()]
+    for name in queues:
+        producer.send(f"/queue/{name}", name.encode(), message_id=name)
     for name in ODD_NAMES:
-        # Only an operator can name a queue with a trailing blank.
-        producer.send(f"/queue/{name if name == name.strip() else 'detour'}", name.encode(), message_id=name)
-        if name != name.strip():
-            group.master().run("queue", "move", "detour", name)
         group.master().run("durable", "create", name, "prices", "--client-id", name)
-    assert database.depths() == {f"queue://{name}": 1 for name in ODD_NAMES}
-    assert database.run("SELECT COUNT(*) FROM ACTIVEMQ_MSGS WHERE CONTAINER = 'queue://orders'") == [["1"]]
+    assert database.depths() == {f"queue://{name}": 1 for name in queues}
+    for name, count in [("orders", "1"), ("orders ", "0")]:
+        assert database.run(f"SELECT COUNT(*) FROM ACTIVEMQ_MSGS WHERE CONTAINER = 'queue://{name}'") == [[count]]
     subscriptions = database.run("SELECT CLIENT_ID, SUB_NAME FROM ACTIVEMQ_ACKS")
     assert sorted(subscriptions) == sorted([name, name] for name in ODD_NAMES)
     group.fail_over()
-    group.master().run("queue", "move", "orders ", "detour")
-    for name in ODD_NAMES:
-        assert take_and_leave(group, f"/queue/{name if name == name.strip() else 'detour'}", 1) == [name.encode()]
+    for name in queues:
+        assert take_and_leave(group, f"/queue/{name}", 1) == [name.encode()]
     assert database.depths() == {}
 
 
