@@ -148,17 +148,18 @@ def test_names_are_stored_exactly_whatever_the_defaults_of_the_database(groups, 
     database = new_database(options="" if kind == "postgres" else "CHARACTER SET latin1")
     group = groups.start(database)
     producer = group.client()
-    # A subscription's name can end in a blank, but a new queue's cannot.
+    # A client's name for a subscription can end in a blank, but a new queue's cannot.
     queues = [name for name in ODD_NAMES if name == name.strip()]
     for name in queues:
         producer.send(f"/queue/{name}", name.encode(), message_id=name)
     for name in ODD_NAMES:
-        group.master().run("durable", "create", name, "prices", "--client-id", name)
+        with closing(group.client(name.strip())) as reader:
+            reader.subscribe("/topic/prices", **{"activemq.subscriptionName": name})
     assert database.depths() == {f"queue://{name}": 1 for name in queues}
     for name, count in [("orders", "1"), ("orders ", "0")]:
         assert database.run(f"SELECT COUNT(*) FROM ACTIVEMQ_MSGS WHERE CONTAINER = 'queue://{name}'") == [[count]]
     subscriptions = database.run("SELECT CLIENT_ID, SUB_NAME FROM ACTIVEMQ_ACKS")
-    assert sorted(subscriptions) == sorted([name, name] for name in ODD_NAMES)
+    assert sorted(subscriptions) == sorted([name.strip(), name] for name in ODD_NAMES)
     group.fail_over()
     for name in queues:
         assert take_and_leave(group, f"/queue/{name}", 1) == [name.encode()]
