@@ -184,7 +184,8 @@ def test_the_user_command_edits_the_file_and_keeps_the_rest(tmp_path):
     (tmp_path / "node.toml").write_text(f'users_file = "{link}"')
     listed = replicamq("user", "list", "--json", "--config", tmp_path / "node.toml").stdout
     assert json.loads(listed) == [
-        {"name": name, "groups": ["all", f"{name}s"], "has_previous_password": False} for name in "ac"
+        {"name": name, "groups": ["all", f"{name}s"], "has_previous_password": False, "is_disabled": False}
+        for name in "ac"
     ]
     assert real.read_bytes().startswith(b"# managed by operations\r\n")
     assert (real.stat().st_mode & 0o777, link.is_symlink()) == (0o640, True)

@@ -109,7 +109,9 @@ def test_a_context_supplies_addresses_and_logins(cli, secured, tmp_path):
     assert "pizza" in cli("queue", "browse", "orders", REPLICAMQ_CONTEXT="prod")
     cli("context", "use", "prod")
     assert cli("receive", "orders", "--count", "1") == "pizza\n"
-    assert "refused the login" in cli("status", "--node", secured.url, status=1)
+    # The saved login goes only to an address that the context lists.
+    cli("status", "--node", secured.url)
+    assert "refused the login" in cli("status", "--node", secured.url.replace("127.0.0.1", "localhost"), status=1)
     assert "refused the login" in cli("status", "--password", "wrong", status=1)
     assert "--user needs" in cli("status", "--user", "other", status=1)
     (listed,) = json.loads(cli("context", "list", "--json"))

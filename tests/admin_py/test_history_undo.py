@@ -146,7 +146,9 @@ def test_an_answer_covers_only_the_messages_that_the_question_counted(start_brok
     add(3)
     terminal, device = pty.openpty()
     arguments = [binary(), *command.split(), "--config", node.configuration]
-    with subprocess.Popen(arguments, stdin=device, stdout=device, stderr=device), open(terminal, "wb", 0) as keys:
+    # As a shell's job, the command leads a process group.
+    job = subprocess.Popen(arguments, stdin=device, stdout=device, stderr=device, process_group=0)
+    with job, open(terminal, "wb", 0) as keys:
         os.close(device)
         assert "(3 messages)" in read_until("[y/N]")
         add(20)

@@ -107,7 +107,8 @@ def test_the_later_ranges_of_an_attribute_are_requested(configure, slapd):
         node = configure(ldap_url=f"ldap://127.0.0.1:{proxy.port}", ldap_user_group_attribute="seeAlso")
         proxy.inject(last_range, when=lambda reply: b"uid=busy" in reply and b"range" not in reply)
         assert all(is_member(node, name, "busy", "secret") for name in ("g0", "g8"))
-    assert "SRCH attr=seeAlso;range=1-*" in (slapd.folder / "slapd.log").read_text()
+    # slapd logs the request for the range, but without the attribute, whose `*` it does not accept.
+    assert f'SRCH base="{dn("busy")}" scope=0' in (slapd.folder / "slapd.log").read_text()
 
 
 def test_an_alias_leads_to_its_entry(configure):

@@ -62,7 +62,9 @@ def test_handovers_avoid_a_wrong_clock_and_a_repeating_job_survives_it(new_clust
     cluster = new_cluster().start()
     ahead = cluster.replica().configure(weight=9)
     restart_with_clock(ahead, "+1h")
-    assert f"On {ahead.name}," in await_problem(cluster.start().master(), "clock_difference")
+    master = cluster.start().master()
+    # Until a node has heard from both others, it cannot tell whose clock is wrong.
+    until("the node is named", lambda: await_problem(master, "clock_difference").startswith(f"On {ahead.name},"))
     assert metric(ahead, "clock_difference_seconds") > 3000
     until("it is no successor", lambda: cluster.command("cluster", "transfer", "--dry-run").returncode == 0)
     assert "the clock differs" in cluster.command("cluster", "transfer", ahead.name).stderr
