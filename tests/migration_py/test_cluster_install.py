@@ -165,7 +165,8 @@ class Cluster:
         return self.on(name, f"! {self.install_command(name)}")
 
     def install(self, *names):
-        """Also runs the commands that the installation prints."""
+        """Also runs the commands that the installation prints. A first start needs a majority of the ensemble."""
+        starts = []
         for name in names:
             had_quorum = self.has_quorum(name)
             for command in re.findall(r"(?m)^  (\S.*)", self.on(name, self.install_command(name))):
@@ -177,10 +178,13 @@ class Cluster:
                         "ZooKeeper has rejoined",
                         lambda name=name, needed=had_quorum: not needed or self.has_quorum(name),
                     )
-                else:
+                elif "restart" in command:
                     self.on(name, f"{command} --pid-file {self.local}/broker.pid")
-                    if "restart" in command:
-                        self.run(f"replicamq check ready --wait 2m --node https://{name}:8161")
+                    self.run(f"replicamq check ready --wait 2m --node https://{name}:8161")
+                else:
+                    starts.append((name, command))
+        for name, command in starts:
+            self.on(name, f"{command} --pid-file {self.local}/broker.pid")
 
     def has_quorum(self, name):
         return "Mode:" in self.on(name, 'bash -c "exec 3<>/dev/tcp/127.0.0.1/2181; echo srvr >&3; cat <&3" || true')

@@ -155,8 +155,9 @@ def test_inline_users_and_console_users_stay_apart(tmp_path):
         assert WRONG in log_in(node, "otto", "password") and WRONG in log_in(node, "shop", "console")
 
         assert [node.role("otto", "password"), node.role("mona", "digest")] == ["admin", "monitor"]
-        for login in (("otto", "wrong"), ("nobody", "plain"), ("admin", "admin"), ("shop", "secret")):
+        for login in (("otto", "wrong"), ("admin", "admin"), ("shop", "secret")):
             assert node.role(*login) == 401, login
+        assert node.role("nobody", "plain") == 403
         # Both files have a group named admins.
         assert node.get("/api/v1/queues", login=("boss", '<"x')).status == 403
         for queue, status in (("open.a", 200), ("only.admins", 403)):

@@ -219,7 +219,7 @@ impl<'a> Services<'a> {
         let (verb, lead) = if node.is_running {
             ("restart", "Restart")
         } else {
-            ("start", "Start")
+            ("start", "Once most of the ZooKeeper servers run, start")
         };
         print(&[
             format!("{lead} {name} with this command:"),
