@@ -15,6 +15,7 @@ NODES = ("broker-1", "broker-2", "broker-3")
 def machine(tmp_path_factory, deb):
     with booted(tmp_path_factory.mktemp("machine"), {"replicamq.deb": deb}) as machine:
         machine.shell(f"{INSTALL}; grep -v ^server {SAMPLES}/zoo.cfg >/etc/zookeeper/conf/zoo.cfg")
+        machine.shell("echo 1 >/var/lib/zookeeper/myid")
         machine.shell(f"cp {SAMPLES}/zookeeper.service /etc/systemd/system/; systemctl enable --now zookeeper")
         machine.shell("umask 077; replicamq cluster init 127.0.0.1 127.0.0.1 127.0.0.1 --zk-address 127.0.0.1")
         for node in NODES:
