@@ -1,4 +1,4 @@
-//! What a confirmation promises is a lower bound, and its deletion covers only what it showed.
+//! The predicted number of restorable messages is a lower bound, and a purge deletes only the confirmed range.
 
 use proptest::prelude::*;
 
@@ -73,7 +73,7 @@ fn filled(case: &Case) -> Harness {
     harness
 }
 
-/// What a dialog does: returns its purge, and the prediction.
+/// Plans a purge as the confirmation dialog does. Returns the operation and its prediction.
 fn open_dialog(harness: &mut Harness, selector: &str) -> (Operation, Restorable) {
     let mut purge = Operation {
         messages_max: 0,

@@ -72,7 +72,7 @@ pub(super) async fn outline(
     }
 }
 
-/// What the console and the commands say before a deletion.
+/// Describes the undo prediction, for the confirmations of the console and the commands.
 fn promise(plan: &Restorable) -> String {
     let (all, limit) = (counted(plan.messages, "message"), plan.limit);
     let time = humantime::format_duration(Duration::from_millis(plan.retention_ms));

@@ -26,7 +26,7 @@ struct Sizes {
     /// The most that history needs for all of them, and for one.
     all: u64,
     largest: u64,
-    /// What the store regains when all are deleted.
+    /// The bytes that deleting all of them frees in the store.
     freed: u64,
 }
 
