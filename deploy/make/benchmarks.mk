@@ -33,8 +33,13 @@ instructions: deps build ## count instructions per message for each protocol, an
 	@$(PYTHON) tests/benchmarks/instructions $(BENCH)
 
 .PHONY: benchmarks
-benchmarks: deps dist ## compare with ActiveMQ, Artemis, Kafka, RabbitMQ and NATS, and write docs/benchmarks.md (up to two hours; BENCH="--quick --only tls")
-	@REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/run $(BENCH)
+benchmarks: deps dist ## compare with ActiveMQ, Artemis, Kafka, RabbitMQ and NATS, and write docs/benchmarks.md (up to two hours; BENCH="--nats-server FILE --only nats")
+	@case $(if $(filter off,$(PGO)),off,$$(deploy/dist status)) in
+	    current) pgo="with PGO" ;;
+	    stale) pgo="with a stale PGO profile" ;;
+	    *) pgo="without PGO" ;;
+	esac
+	REPLICAMQ_BIN=$(DIST_BIN) $(PYTHON) tests/benchmarks/run --build "dist build $$pgo" $(BENCH)
 
 .PHONY: figures
 figures: deps dist ## measure failover, memory, catch-up and queue depth

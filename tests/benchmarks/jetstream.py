@@ -1,8 +1,7 @@
 """Three nodes of NATS JetStream on loopback, with replicated work queues in file storage."""
 
 import json
-import os
-import shutil
+import re
 import socket
 import subprocess
 import time
@@ -13,6 +12,8 @@ from typing import Any
 from cluster_handle import NotReached, free_ports, until_answer, wait_for_port
 
 NODES = 3
+# Older releases are up to twice as slow, which would overstate ReplicaMQ's lead.
+OLDEST_RELEASE = (2, 14)
 READY_SECONDS = 60
 POLL_SECONDS = 0.1
 REQUEST_SECONDS = 1
@@ -20,20 +21,28 @@ REQUEST_SECONDS = 1
 ACK_WAIT_NS = 600 * 10**9
 
 
-class JetStream:
-    """Clients connect to the first node, which leads every queue. Its port accepts both clear text and TLS."""
+def supported_version(program: Path) -> str:
+    """The version of a nats-server binary. Raises `NotReached` for any other file, and for an outdated release."""
+    try:
+        output = subprocess.run([program, "--version"], capture_output=True, text=True).stdout
+    except OSError as failure:
+        raise NotReached(f"cannot run {program}: {failure.strerror}") from None
+    if not (found := re.match(r"nats-server: v((\d+)\.(\d+)\S*)", output)):
+        raise NotReached(f"{program} is not a nats-server binary")
+    if (int(found[2]), int(found[3])) < OLDEST_RELEASE:
+        oldest = ".".join(map(str, OLDEST_RELEASE))
+        raise NotReached(f"{program} is NATS {found[1]}, but the comparison needs {oldest} or later")
+    return found[1]
 
-    def __init__(self, folder: Path, certificate: Path, key: Path) -> None:
-        program = shutil.which("nats-server", path=f"{os.environ['PATH']}:/usr/sbin")
-        if not program:
-            raise NotReached("no NATS to compare with: run `make deps DEPS=figures`")
+
+class JetStream:
+    """Clients connect to the first node, which leads every queue."""
+
+    def __init__(self, folder: Path, program: Path, syncs_always: bool) -> None:
         self.program, self.folder = program, folder
-        self.tls = f'tls {{ cert_file: "{certificate}", key_file: "{key}" }}\nallow_non_tls: true\n'
+        self.sync = ", sync_interval: always" if syncs_always else ""
         self.ports, self.route_ports = free_ports(NODES), free_ports(NODES)
         self.processes: list[subprocess.Popen[bytes]] = []
-
-    def version(self) -> str:
-        return subprocess.check_output([self.program, "--version"], text=True).split()[-1].removeprefix("v")
 
     def start(self) -> None:
         routes = ", ".join(f'"nats://127.0.0.1:{port}"' for port in self.route_ports)
@@ -42,8 +51,8 @@ class JetStream:
             home.mkdir(parents=True)
             (home / "nats.conf").write_text(
                 f'server_name: "node-{node}"\nlisten: "127.0.0.1:{port}"\nlog_file: "{home}/log"\n'
-                f'jetstream {{ store_dir: "{home}" }}\n'
-                f'cluster {{ name: "bench", listen: "127.0.0.1:{route_port}", routes: [{routes}] }}\n{self.tls}'
+                f'jetstream {{ store_dir: "{home}"{self.sync} }}\n'
+                f'cluster {{ name: "bench", listen: "127.0.0.1:{route_port}", routes: [{routes}] }}\n'
             )
             self.processes.append(subprocess.Popen([self.program, "--config", home / "nats.conf"]))
         for port, process in zip(self.ports, self.processes, strict=True):

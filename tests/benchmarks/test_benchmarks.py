@@ -1,25 +1,31 @@
 """The statistics, page rewriting and lean load generator of `make benchmarks`, without any broker."""
 
+import os
 import re
 import socket
+import subprocess
+import sys
 import threading
 import time
-from contextlib import suppress
+from contextlib import ExitStack, suppress
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
 
 from benchmarks.comparison import page, plan, report
+from benchmarks.comparison.contenders import Contender, Contenders
 from benchmarks.comparison.generators import Lean, Timing
 from benchmarks.comparison.measure import Bench, Effort
 from benchmarks.comparison.results import Measured, Ratio, Results, percentiles, stalls, steady_figures
+from benchmarks.jetstream import supported_version
 from cluster_handle import NotReached
 from support import ROOT
 
 
 def measured(rates):
     runs = {side: [{"per_second": rate, "broker_us": 1, "client_us": 1} for rate in one] for side, one in rates.items()}
-    return Measured("abc", 1, runs)
+    return Measured("abc", 1, runs, hardware="a machine", sync_us={"p50": 1, "p99": 2})
 
 
 def test_a_ratio_is_the_median_of_the_ratios_within_turns():
@@ -55,12 +61,85 @@ def test_each_turn_starts_with_another_side(sides):
 
 
 def test_saved_results_give_each_ratio_the_same_client_on_both_sides(tmp_path):
-    rates = dict(
-        zip([side.key for side in plan.JMS + plan.LEAN], [[200], [300], [100], [800], [200], [50]], strict=True)
-    )
-    Results("a machine", {"p50": 1, "p99": 2}, series={"targets/8": measured(rates)}).save(tmp_path / "results.json")
-    row = re.search(r"\| 8 producers.*", report.region(Results.load(tmp_path / "results.json")))[0]
-    assert re.findall(r"\| ([\d.]+) \(", row) == ["2.00", "3.00", "4.00", "16.00"]
+    rates = dict(zip([side.key for side in plan.JMS + plan.LEAN], [[200], [300], [100], [800], [50]], strict=True))
+    Results(series={"more/64": measured(rates)}).save(tmp_path / "results.json")
+    row = re.search(r"\| 64 producers.*", report.region(Results.load(tmp_path / "results.json")))[0]
+    assert re.findall(r"\| ([\d.]+) \(", row) == ["2.00", "3.00", "16.00"]
+
+
+def test_the_page_shows_the_stored_results():
+    text = (ROOT / "docs/benchmarks.md").read_text()
+    assert page.with_region(text, report.region(Results.load(ROOT / "docs/benchmarks/results.json"))) == text
+
+
+def test_each_part_has_its_own_setup_and_so_has_a_load_that_was_measured_again():
+    old = measured({side.key: [100] for side in plan.PEERS + plan.NATS})
+    old.versions = {"nats": "2.14.0"}
+    new = replace(old, commit="def", hardware="another", sync_us={"p50": 3, "p99": 4})
+    text = report.region(Results({"nats": 0}, {"peers/1": old, "peers/8": old, "nats/1": old, "nats/8": new}))
+    assert "| `peers`, `nats/1` | abc | a machine | 1 (p99 2) |\n| `nats/8` | def | another | 3 (p99 4) |" in text
+    assert "| NATS, 3 nodes | 2.14.0 |" in text
+
+
+def test_eight_producers_are_compared_with_eight_messages_for_each_sync():
+    rates = zip(plan.SLOW_SYNC, (3200, 3600, 4400), strict=True)
+    text = report.region(Results(series={"slow-sync/8": measured({side.key: [rate] for side, rate in rates})}))
+    assert "| 8 producers | 0.73 (0.73 to 0.73) | 0.82 (0.82 to 0.82) |" in text
+    assert "Three nodes reach 80% of that rate, one node 90%, and ActiveMQ 6 110%" in text
+
+
+def test_a_slow_broker_pauses_instead_of_syncing(tmp_path):
+    # A real sync of a pipe fails.
+    script = "import os, time; t = time.monotonic(); os.fsync(1); os.fdatasync(1); print(time.monotonic() - t); input()"
+    contenders, pipe = Contenders(tmp_path), subprocess.PIPE
+
+    def single(_folder, stack):
+        process = stack.enter_context(subprocess.Popen([sys.executable, "-uc", script], stdin=pipe, stdout=pipe))
+        stack.callback(process.kill)
+        assert float(process.stdout.readline()) >= 2 * plan.SLOW_SYNC_US / 1e6
+        return Contender({}, [process.pid])
+
+    contenders.single = single
+    with ExitStack() as stack:
+        contenders.start("slow-single", tmp_path, stack)
+
+
+def test_a_slow_broker_that_ignores_the_preloaded_library_is_refused(tmp_path):
+    contenders = Contenders(tmp_path)
+    contenders.single = lambda *_: Contender({}, [os.getpid()])
+    with pytest.raises(NotReached, match="would not be slow"):
+        contenders.get("slow-single")
+
+
+def fake_nats(folder, output):
+    program = folder / "nats-server"
+    program.write_text(f"#!/bin/sh\necho '{output}'\n")
+    program.chmod(0o755)
+    return program
+
+
+@pytest.mark.parametrize("version", ["2.14.0", "2.15.0-RC.1", "3.0.0"])
+def test_a_current_release_of_nats_is_accepted(tmp_path, version):
+    assert supported_version(fake_nats(tmp_path, f"nats-server: v{version}")) == version
+
+
+@pytest.mark.parametrize(
+    ("output", "arguments", "error"),
+    [
+        ("nats-server: v2.9.10", "--nats-server nats-server", "is NATS 2.9.10, but the comparison needs 2.14 or later"),
+        ("nginx 2.14.0", "--nats-server nats-server", "is not a nats-server binary"),
+        ("", "--nats-server absent", "absent: No such file"),
+        ("", "--only nats", "NATS cannot be measured: give the path"),
+        ("", "", "NATS is left out: give the path"),
+    ],
+)
+def test_nats_is_measured_only_with_a_current_binary(tmp_path, output, arguments, error):
+    fake_nats(tmp_path, output)
+    command = [sys.executable, ROOT / "tests/benchmarks/run", "--print", *arguments.split()]
+    # Without a binary of ReplicaMQ, nothing is measured.
+    environment = os.environ | {"REPLICAMQ_BIN": str(tmp_path / "absent")}
+    done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True)
+    assert done.returncode != 0 and error in done.stderr
 
 
 def test_only_the_region_of_the_page_is_rewritten():
@@ -140,7 +219,7 @@ def test_a_duplicate_delivery_fails_the_run(lean, fake_broker):
 def test_the_page_names_a_broker_that_was_still_compiling(jit_cores, is_named):
     series = measured({side.key: [100] for side in plan.PEERS})
     series.runs["kafka/own"][0]["jit_cores"] = jit_cores
-    text = report.region(Results("a machine", {"p50": 1, "p99": 2}, series={"peers/1": series}))
+    text = report.region(Results(series={"peers/1": series}))
     assert ("too low: `kafka/own` in `peers/1`." in text) == is_named
 
 

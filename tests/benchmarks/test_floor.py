@@ -24,6 +24,6 @@ def test_large_messages_reach_the_consumer_and_a_quorum_of_logs(tmp_path: Path, 
 def test_one_table_gives_the_share_of_the_floors_rate_for_each_load() -> None:
     rates = zip(plan.FLOORS, (200, 160, 500, 250), strict=True)
     measured = Measured("abc", 1, {side.key: [{"per_second": rate, "p50_us": 10}] for side, rate in rates})
-    _, _, table = report.floor(Results("", {}, series={"floor/no-consumer": measured, "floor/1mb": measured}))
+    _, _, table = report.floor(Results(series={"floor/no-consumer": measured, "floor/1mb": measured}))
     assert "| 1 MB, one consumer | 3 | 5,000 | 6,250 | 1,250 | 1.25 (1.25 to 1.25) | 80% |" in table
     assert "| 1 KiB, no consumer | 1 | 2,000 | 4,000 | 2,000 | 2.00 (2.00 to 2.00) | 50% |" in table

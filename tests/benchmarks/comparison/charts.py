@@ -10,8 +10,8 @@ from benchmarks.comparison.results import PERCENTILES, Results
 from matplotlib.figure import Figure  # type: ignore[import-not-found, unused-ignore]
 
 # From Okabe and Ito's palette, which readers with colour blindness can tell apart.
-COLOURS = {"cluster": "#0072b2", "single": "#56b4e9", "activemq": "#d55e00", "nats": "#009e73", "rabbitmq": "#e69f00"}
-MARKERS = {"cluster": "o", "single": "s", "activemq": "^", "nats": "D", "rabbitmq": "v"}
+COLOURS = {"cluster": "#0072b2", "single": "#56b4e9", "activemq": "#d55e00", "rabbitmq": "#e69f00"}
+MARKERS = {"cluster": "o", "single": "s", "activemq": "^", "rabbitmq": "v"}
 STYLE: Any = {
     "svg.fonttype": "none",
     "svg.hashsalt": "replicamq",
@@ -47,13 +47,14 @@ def targets(figure: Any, rows: list[Row]) -> None:
         axes.set_yticks(range(len(rows)), [series.label for series, _ in rows])
 
 
-def lines(figure: Any, ticks: list[str], values: dict[str, list[float]], unit: str) -> None:
-    """A panel for each client, with a line for each broker."""
+def lines(figure: Any, ticks: list[str], values: dict[str, dict[int, float]], unit: str) -> None:
+    """A panel for each client, with a line for each broker. `values` are by side and index of the tick."""
     panels = figure.subplots(1, 2, sharey=True)
     for axes, sides in zip(panels, (JMS, LEAN), strict=True):
         for side in sides:
             style = {"color": COLOURS[side.broker], "marker": MARKERS[side.broker], "markersize": 4}
-            axes.plot(ticks, values[side.key], label=NAMES[side.broker], **style)
+            axes.plot(list(values[side.key]), list(values[side.key].values()), label=NAMES[side.broker], **style)
+        axes.set_xticks(range(len(ticks)), ticks)
         axes.set(title=f"{CLIENTS[sides[0].client]} client", yscale="log")
         axes.legend()
     panels[0].set_ylabel(unit)
@@ -63,12 +64,17 @@ def lines(figure: Any, ticks: list[str], values: dict[str, list[float]], unit: s
 
 
 def latency(figure: Any, rows: list[Row]) -> None:
-    values = {key: [one[name] / 1000 for name in PERCENTILES] for key, one in rows[0][1].latency_us.items()}
+    values = {
+        key: dict(enumerate(one[name] / 1000 for name in PERCENTILES)) for key, one in rows[0][1].latency_us.items()
+    }
     lines(figure, list(PERCENTILES), values, "Milliseconds (lower is better)")
 
 
 def sizes(figure: Any, rows: list[Row]) -> None:
-    values = {side.key: [measured.median(side.key) for _, measured in rows] for side in JMS + LEAN}
+    values = {
+        side.key: {index: it.median(side.key) for index, (_, it) in enumerate(rows) if side.key in it.runs}
+        for side in JMS + LEAN
+    }
     lines(figure, [size_label(series.load.size) for series, _ in rows], values, "Messages a second")
 
 

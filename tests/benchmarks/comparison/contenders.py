@@ -11,14 +11,15 @@ from collections.abc import Collection
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
+from unittest import mock
 
 from benchmarks import standalone
 from benchmarks.blocking_stomp import Stomp
 from benchmarks.comparison import peers
 from benchmarks.comparison.counters import family
 from benchmarks.comparison.generators import compile_program
-from benchmarks.comparison.plan import BACKLOG, Load
-from benchmarks.jetstream import JetStream
+from benchmarks.comparison.plan import SLOW, SLOW_SYNC_US, Load
+from benchmarks.jetstream import JetStream, supported_version
 from benchmarks.rabbitmq import START_SECONDS, VIRTUAL_HOST, RabbitMQ
 from cluster_handle import LocalCluster, NotReached, free_ports, wait_for_port
 from support.activemq.broker import PLAIN, ActiveMQ
@@ -53,8 +54,8 @@ def make_certificate(folder: Path) -> tuple[Path, Path, Path]:
 
 
 class Contenders:
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
+    def __init__(self, folder: Path, nats_server: Path | None = None) -> None:
+        self.folder, self.nats_server = folder, nats_server
         self.running: dict[str, Contender] = {}
         self.stacks: dict[str, ExitStack] = {}
         self.certificate, self.key, self.store = make_certificate(folder)
@@ -74,6 +75,8 @@ class Contenders:
                 stack.push(self.stacks.pop(name))
 
     def start(self, name: str, folder: Path, stack: ExitStack) -> Contender:
+        if name.startswith(SLOW):
+            return self.with_slow_syncs(name.removeprefix(SLOW), folder, stack)
         match name.rsplit("-", 1):
             case ["cluster"]:
                 return self.cluster(folder, stack, "")
@@ -89,8 +92,19 @@ class Contenders:
                 return Contender(ports, [it.pid for it in servers.processes], name, peers.VERSIONS[name])
             case ["floor", nodes]:
                 return self.floor(folder, stack, int(nodes))
-        starts = {"activemq": self.activemq, "rabbitmq": self.rabbitmq, "nats": self.nats}
+            case ["nats"] | ["nats", "sync"]:
+                return self.nats(folder, stack, syncs_always=name == "nats-sync")
+        starts = {"activemq": self.activemq, "rabbitmq": self.rabbitmq}
         return starts[name](folder, stack)
+
+    def with_slow_syncs(self, name: str, folder: Path, stack: ExitStack) -> Contender:
+        library = str(compile_program("pause_sync", self.folder, "-shared", "-fPIC", f"-DPAUSE_US={SLOW_SYNC_US}"))
+        with mock.patch.dict(os.environ, LD_PRELOAD=library):
+            contender = self.start(name, folder, stack)
+        # A statically linked binary ignores LD_PRELOAD, and would win with the disk's own syncs.
+        if not all(library in Path(f"/proc/{pid}/maps").read_text() for pid in contender.pids):
+            raise NotReached(f"{name} did not load {library}, so its syncs would not be slow")
+        return contender
 
     def cluster(self, folder: Path, stack: ExitStack, settings: str) -> Contender:
         cluster, common = LocalCluster(folder), folder.with_suffix(".toml")
@@ -159,14 +173,14 @@ class Contenders:
         pids = family([process.pid for process in rabbitmq.processes])
         return Contender(ports, pids, version=rabbitmq.control("version").strip())
 
-    def nats(self, folder: Path, stack: ExitStack) -> Contender:
-        nats = JetStream(folder, self.certificate, self.key)
+    def nats(self, folder: Path, stack: ExitStack, syncs_always: bool) -> Contender:
+        assert self.nats_server
+        nats = JetStream(folder, self.nats_server, syncs_always)
         stack.callback(nats.stop)
         nats.start()
-        for load in (Load(), BACKLOG):
-            nats.create_queue(load.queue)
-        ports = {("lean", tls): nats.ports[0] for tls in (False, True)}
-        return Contender(ports, [process.pid for process in nats.processes], "nats", nats.version())
+        nats.create_queue(Load().queue)
+        pids = [process.pid for process in nats.processes]
+        return Contender({("lean", False): nats.ports[0]}, pids, "nats", supported_version(self.nats_server))
 
 
 def kill_rabbitmq(rabbitmq: RabbitMQ) -> None:

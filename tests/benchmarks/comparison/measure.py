@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from benchmarks.comparison import counters, peers
 from benchmarks.comparison.contenders import PASSWORD, Contenders
 from benchmarks.comparison.generators import Jms, Jvm, Lean, Report, Timing
-from benchmarks.comparison.plan import BACKLOG, EIGHT, STEADY_BACKLOG, Load, Series, Side, rotated
+from benchmarks.comparison.plan import BACKLOG, EIGHT, SLOW, STEADY_BACKLOG, Load, Series, Side, rotated
 from benchmarks.comparison.results import (
     JIT_BUSY_CORES,
     STOLEN_CORES,
@@ -113,8 +113,9 @@ class Bench:
     def warm_up(self, side: Side, load: Load) -> None:
         if side.broker == "activemq" or side.client == "own":
             if not any(one.broker == side.broker for one in self.warm):
-                # More producers would take the cores away from the compilers.
-                self.warm_up_jvms(side, Load(), FIRST_WARM_UP_FACTOR)
+                # More producers would take the cores away from the compilers. With slow syncs, however, one
+                # producer sends too few messages to make them compile anything.
+                self.warm_up_jvms(side, EIGHT if side.broker.startswith(SLOW) else Load(), FIRST_WARM_UP_FACTOR)
             if not load.count:
                 self.warm_up_jvms(side, load)
         elif side not in self.warm and not side.broker.startswith("floor"):

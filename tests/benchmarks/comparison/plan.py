@@ -5,6 +5,8 @@ from dataclasses import dataclass, replace
 KIB, MB = 1024, 1_000_000
 FIXED_RATE = 1000
 IO_THREADS = (0, 2)
+# In a broker whose name has this prefix, a pause replaces each sync.
+SLOW, SLOW_SYNC_US = "slow-", 2000
 
 
 @dataclass(frozen=True)
@@ -54,34 +56,43 @@ class Series:
 
 
 JMS = CLUSTER_JMS, SINGLE_JMS, ACTIVEMQ = Side("cluster", "jms"), Side("single", "jms"), Side("activemq", "jms")
-LEAN = CLUSTER, NATS, RABBITMQ = Side("cluster", "lean"), Side("nats", "lean"), Side("rabbitmq", "lean")
+LEAN = CLUSTER, RABBITMQ = Side("cluster", "lean"), Side("rabbitmq", "lean")
+NATS = (CLUSTER, Side("nats", "lean"), Side("nats-sync", "lean"))
 SINGLE, FLOOR_3, FLOOR_1 = Side("single", "lean"), Side("floor-3", "lean"), Side("floor-1", "lean")
 FLOORS = (FLOOR_3, CLUSTER, FLOOR_1, SINGLE)
 CLEAR_AND_TLS = tuple(one for side in (CLUSTER_JMS, ACTIVEMQ, *LEAN) for one in (side, side.with_tls()))
 THREADED = tuple(Side(f"io-threads-{count}", "lean", tls) for tls in (False, True) for count in IO_THREADS)
 PEERS = tuple(Side(name, "own") for name in ("cluster", "io-threads-2", "single-2", "artemis", "kafka", "activemq6"))
 STEADY = tuple(Side(name, "own") for name in ("cluster", "artemis", "kafka", "activemq6"))
+SLOW_SYNC = tuple(Side(SLOW + name, "own") for name in ("cluster", "single", "activemq6"))
 
 EIGHT, SIXTY_FOUR, PIPELINED = Load(8, 8), Load(64, 64), Load(window=500)
 # More than ReplicaMQ's cache of 64 MiB, ActiveMQ's heap of 512 MiB and RabbitMQ's write-ahead log of 512 MiB.
 BACKLOG = Load(producers=0, size=10 * KIB, count=60_000, queue="backlog")
 # Fills the log's default retention, so that every new segment replaces an old one.
 STEADY_BACKLOG = Load(consumers=0, count=1_000_000, mode="TRANSACTED", queue="backlog")
+PEER_LOADS = (
+    ("1", "1 producer", Load()),
+    ("8", "8 producers", EIGHT),
+    ("batches", "Batches of 100", Load(mode="TRANSACTED")),
+    ("64kib", "64 KiB messages", Load(size=64 * KIB)),
+    ("1mb", "1 MB messages", Load(size=MB)),
+)
+# The lean client has no transactions.
+NATS_LOADS = tuple(("500", "500 in flight", PIPELINED) if row[0] == "batches" else row for row in PEER_LOADS)
 
 PLAN = (
     # First, because it stops all other brokers.
     Series("steady", "500", "Send to receive", replace(EIGHT, rate=500), STEADY, 300),
     # Next, so that these six JVMs have ended before the other brokers start.
-    Series("peers", "1", "1 producer", Load(), PEERS, 2),
-    Series("peers", "8", "8 producers", EIGHT, PEERS, 2),
-    Series("peers", "batches", "Batches of 100", Load(mode="TRANSACTED"), PEERS, 2),
-    Series("peers", "64kib", "64 KiB messages", Load(size=64 * KIB), PEERS, 2),
-    Series("peers", "1mb", "1 MB messages", Load(size=MB), PEERS, 2),
-    Series("targets", "1", "1 producer, each send confirmed", Load(), JMS + LEAN, 1.25),
-    Series("targets", "8", "8 producers, each send confirmed", EIGHT, JMS + LEAN, 1.25),
-    Series("targets", "transactions", "Transactions of 100", Load(mode="TRANSACTED"), JMS, 1.25),
+    *(Series("peers", *row, PEERS, 2) for row in PEER_LOADS),
+    *(Series("slow-sync", *row, SLOW_SYNC, 2) for row in PEER_LOADS),
+    *(Series("nats", *row, NATS, 1.25) for row in NATS_LOADS),
+    # ActiveMQ 5 runs only the loads that ActiveMQ 6 does not.
+    Series("targets", "1", "1 producer, each send confirmed", Load(), LEAN, 1.25),
+    Series("targets", "8", "8 producers, each send confirmed", EIGHT, LEAN, 1.25),
     Series("targets", "500", "500 in flight", PIPELINED, JMS + LEAN, 1.25),
-    Series("targets", "1mb", "1 MB messages", Load(size=MB), JMS + LEAN, 1.25),
+    Series("targets", "1mb", "1 MB messages", Load(size=MB), LEAN, 1.25),
     Series("targets", "topic", "Topic, 1 subscriber", Load(mode="TOPIC"), JMS, 1.25),
     Series("floor", "no-consumer", "1 KiB, no consumer", Load(consumers=0, queue="floor"), FLOORS),
     # Without a consumer, this load would measure how ReplicaMQ moves a growing backlog into its store.

@@ -10,7 +10,6 @@ from benchmarks.comparison.plan import (
     CLUSTER_JMS,
     JMS,
     LEAN,
-    NATS,
     RABBITMQ,
     SINGLE,
     SINGLE_JMS,
@@ -22,11 +21,12 @@ from benchmarks.comparison.results import JIT_BUSY_CORES, PERCENTILES, STALL_US,
 NAMES = {
     "cluster": "ReplicaMQ, 3 nodes",
     "single": "ReplicaMQ, 1 node",
-    "activemq": "ActiveMQ, 1 node",
+    "activemq": "ActiveMQ 5, 1 node",
     "activemq6": "ActiveMQ 6, 1 node",
     "artemis": "Artemis, 2 nodes",
     "kafka": "Kafka, 3 nodes",
     "nats": "NATS, 3 nodes",
+    "nats-sync": "NATS with syncs, 3 nodes",
     "rabbitmq": "RabbitMQ, 3 nodes",
 }
 CLIENTS = {"jms": "JMS", "lean": "Lean"}
@@ -44,6 +44,7 @@ DURABILITY = {
         "JetStream work queue, file storage, 3 replicas",
         "Written on two of three nodes, but **not synced**: a power failure can lose it",
     ),
+    "nats-sync": ("The same with `sync_interval: always`", "Synced to disk on two of three nodes"),
     "rabbitmq": ("Quorum queue", "Synced to disk on two of three nodes"),
 }
 
@@ -56,13 +57,16 @@ class Comparison:
 
 
 COMPARISONS = (
-    Comparison("3 nodes / ActiveMQ", CLUSTER_JMS, ACTIVEMQ),
-    Comparison("1 node / ActiveMQ", SINGLE_JMS, ACTIVEMQ),
-    Comparison("3 nodes / NATS", CLUSTER, NATS),
+    Comparison("3 nodes / ActiveMQ 5", CLUSTER_JMS, ACTIVEMQ),
+    Comparison("1 node / ActiveMQ 5", SINGLE_JMS, ACTIVEMQ),
     Comparison("3 nodes / RabbitMQ", CLUSTER, RABBITMQ),
 )
 RATIO_TITLES = [comparison.title for comparison in COMPARISONS]
-SIDE_TITLES = ["3 nodes, JMS", "1 node, JMS", "ActiveMQ, JMS", "3 nodes, lean", "NATS, lean", "RabbitMQ, lean"]
+SIDE_TITLES = ["3 nodes, JMS", "1 node, JMS", "ActiveMQ 5, JMS", "3 nodes, lean", "RabbitMQ, lean"]
+RATES_AND_RATIOS = (
+    "The first table shows messages a second, and in parentheses the CPU time of all the broker's nodes for each\n"
+    "message, in µs. The second has the rates' ratios."
+)
 
 Row = tuple[Series, Measured]
 
@@ -112,25 +116,47 @@ def still_compiling(results: Results) -> Iterator[str]:
             yield f"{', '.join(busy)} in `{key}`"
 
 
+def setups(results: Results) -> Iterator[list[str]]:
+    """A row for each combination of a binary and a machine. It names single loads where those of a part differ."""
+    names: dict[tuple[str, str, str], list[str]] = {}
+    for part in plan.PARTS:
+        setup_by_key = {
+            series.key: (it.commit, it.hardware, "{p50:.0f} (p99 {p99:.0f})".format_map(it.sync_us))
+            for series, it in rows_of(results, part)
+        }
+        distinct = set(setup_by_key.values())
+        for name, setup in ({part: distinct.pop()} if len(distinct) == 1 else setup_by_key).items():
+            names.setdefault(setup, []).append(f"`{name}`")
+    for setup, parts in names.items():
+        yield [", ".join(parts), *setup]
+
+
+def version(results: Results, broker: str) -> str:
+    """Each part is named if they were measured with different releases. ReplicaMQ's commits are in `setups`."""
+    parts: dict[str, set[str]] = {}
+    for key, measured in results.series.items():
+        for name, release in measured.versions.items():
+            if name.removeprefix(plan.SLOW) == broker:
+                parts.setdefault(release, set()).add(f"`{key.split('/')[0]}`")
+    if len(parts) > 1:
+        return "; ".join(f"{release} ({', '.join(sorted(names))})" for release, names in sorted(parts.items()))
+    return next(iter(parts), "See above")
+
+
 def method(results: Results) -> Iterator[str]:
     every = [measured for key, measured in results.series.items() if not key.startswith("steady/")]
-    parts_by_commit: dict[str, list[str]] = {}
-    for part in plan.PARTS:
-        for commit in dict.fromkeys(measured.commit for _, measured in rows_of(results, part)):
-            parts_by_commit.setdefault(commit, []).append(f"`{part}`")
-    commits = [f"{commit} ({', '.join(parts)})" for commit, parts in parts_by_commit.items()]
     turns = sorted({len(runs) for measured in every for runs in measured.runs.values()})
     seconds = sorted({measured.seconds for measured in every})
     yield "### Setup of the comparison"
     yield (
-        f"Command: `make benchmarks`. Commit: {'; '.join(commits if len(commits) > 1 else parts_by_commit)}.\n"
-        f"Hardware: {results.hardware}, and one disk, shared by all brokers and the client.\n"
-        f"Writing and syncing 1 KiB takes {results.sync_us['p50']:.0f} µs (p99 {results.sync_us['p99']:.0f} µs)."
+        "The command is `make benchmarks`, and its option `--only` takes the names of the parts.\n"
+        "All brokers and the client share one machine with one disk."
     )
+    yield table(["Parts", "Commit and binary", "Hardware", "Writing and syncing 1 KiB, µs"], setups(results))
     if not every:
         return
     brokers = [
-        [NAMES[name], results.versions.get(name, "This commit"), *facts, f"{100 * results.idle_cpu[name]:.1f}"]
+        [NAMES[name], version(results, name), *facts, f"{100 * results.idle_cpu[name]:.1f}"]
         for name, facts in DURABILITY.items()
         if name in results.idle_cpu
     ]
@@ -161,19 +187,9 @@ def method(results: Results) -> Iterator[str]:
         )
 
 
-def peers(results: Results) -> Iterator[str]:
-    if not (rows := rows_of(results, "peers")):
-        return
-    titles = ["3 nodes", "3 nodes, threads", "1 node, threads", "Artemis", "Kafka", "ActiveMQ 6"]
-    keys = dict(zip(titles, (side.key for side in plan.PEERS), strict=True))
-    pairs = [("3 nodes", "Artemis"), ("3 nodes", "Kafka"), ("3 nodes", "ActiveMQ 6"), ("1 node, threads", "ActiveMQ 6")]
-    yield "### Artemis, Kafka and ActiveMQ 6"
-    yield (
-        "Each broker has its own Java client with default settings; ReplicaMQ has ActiveMQ 6's. Producers wait for\n"
-        "each send or batch. A JMS batch is a transaction. Kafka has a partition for each producer, no transactions\n"
-        'and no offset commits. "Threads" is `io_threads = 2`. The first table shows messages a second, and in\n'
-        "parentheses the CPU time of all the broker's nodes for each message, in µs. The second has the rates' ratios."
-    )
+def rates_and_ratios(rows: list[Row], titles: list[str], pairs: list[tuple[str, str]]) -> Iterator[str]:
+    """Two tables. `titles` name the sides of the rows in their order, and `pairs` the titles to divide."""
+    keys = dict(zip(titles, (side.key for side in rows[0][0].sides), strict=True))
 
     def cell(measured: Measured, key: str) -> str:
         return f"{number(measured.median(key))} ({number(measured.median(key, 'broker_us'))})"
@@ -181,6 +197,57 @@ def peers(results: Results) -> Iterator[str]:
     yield table(["Load", *keys], ([one.label, *(cell(runs, key) for key in keys.values())] for one, runs in rows))
     cells = ([one.label, *(str(runs.ratio(keys[a], keys[b])) for a, b in pairs)] for one, runs in rows)
     yield table(["Load", *map(" / ".join, pairs)], cells)
+
+
+def peers(results: Results) -> Iterator[str]:
+    if not (rows := rows_of(results, "peers")):
+        return
+    titles = ["3 nodes", "3 nodes, threads", "1 node, threads", "Artemis", "Kafka", "ActiveMQ 6"]
+    pairs = [("3 nodes", "Artemis"), ("3 nodes", "Kafka"), ("3 nodes", "ActiveMQ 6"), ("1 node, threads", "ActiveMQ 6")]
+    yield "### Artemis, Kafka and ActiveMQ 6"
+    yield (
+        "Each broker has its own Java client with default settings; ReplicaMQ has ActiveMQ 6's. Producers wait for\n"
+        "each send or batch. A JMS batch is a transaction. Kafka has a partition for each producer, no transactions\n"
+        f'and no offset commits. "Threads" is `io_threads = 2`.\n{RATES_AND_RATIOS}'
+    )
+    yield from rates_and_ratios(rows, titles, pairs)
+
+
+def slow_sync(results: Results) -> Iterator[str]:
+    if not (rows := rows_of(results, "slow-sync")):
+        return
+    yield "### Slow syncs"
+    yield (
+        f"A pause of {plan.SLOW_SYNC_US / 1000:g} ms replaces every `fsync` and `fdatasync` of both brokers."
+        " This models a cloud volume for each node,\nwithout its limit on bandwidth: writes still go to the one local"
+        " disk. The client is ActiveMQ 6's, and a batch is a transaction.\n"
+        f"{RATES_AND_RATIOS}"
+    )
+    titles = ["3 nodes", "1 node", "ActiveMQ 6"]
+    yield from rates_and_ratios(rows, titles, [(ours, titles[2]) for ours in titles[:2]])
+    for series, measured in rows:
+        if series.load == plan.EIGHT:
+            limit = series.load.producers * 1e6 / plan.SLOW_SYNC_US
+            cluster, single, activemq = (measured.median(side.key) / limit for side in series.sides)
+            yield (
+                f"Eight producers that each wait for a sync can send at most eight messages for each sync, or"
+                f" {limit:,.0f} a second.\nThree nodes reach {cluster:.0%} of that rate, one node {single:.0%}, and"
+                f" ActiveMQ 6 {activemq:.0%}. ActiveMQ can exceed it, because it\nconfirms a message without a sync"
+                " once a consumer has acknowledged it."
+            )
+
+
+def nats(results: Results) -> Iterator[str]:
+    if not (rows := rows_of(results, "nats")):
+        return
+    yield "### NATS"
+    yield (
+        "Both brokers have three nodes and the lean client. By default, NATS confirms a message before it is synced.\n"
+        '"With syncs" is `sync_interval: always`, which gives it the durability of ReplicaMQ.\n'
+        f"{RATES_AND_RATIOS}"
+    )
+    titles = ["3 nodes", "NATS, default", "NATS with syncs"]
+    yield from rates_and_ratios(rows, titles, [(titles[0], theirs) for theirs in titles[1:]])
 
 
 def steady(results: Results) -> Iterator[str]:
@@ -210,7 +277,10 @@ def targets(results: Results) -> Iterator[str]:
     if not main + more:
         return
     yield "### Throughput"
-    yield "Ratios of messages a second. Above 1, ReplicaMQ is faster."
+    yield (
+        "Ratios of messages a second. Above 1, ReplicaMQ is faster.\n"
+        "ActiveMQ 5 runs only the loads that are not measured with ActiveMQ 6."
+    )
     yield table(["Load", *RATIO_TITLES], ([one.label, *ratios(measured)] for one, measured in main + more))
     if main:
         yield "![Throughput ratios](benchmarks/targets.svg)"
@@ -356,5 +426,5 @@ def threads(results: Results) -> Iterator[str]:
 
 
 def region(results: Results) -> str:
-    sections = (peers, steady, targets, floor, latency, sizes, tls, backlog, costs, threads, method)
+    sections = (peers, steady, slow_sync, nats, targets, floor, latency, sizes, tls, backlog, costs, threads, method)
     return "\n\n".join(block for section in sections for block in section(results))

@@ -35,6 +35,10 @@ class Measured:
     # Percentiles over the sends of all turns, at a fixed rate only.
     latency_us: dict[str, Run] = field(default_factory=dict)
     backlog: int = 0
+    # Each series has its own setup, because it can be measured without the others.
+    hardware: str = ""
+    sync_us: Run = field(default_factory=dict)
+    versions: dict[str, str] = field(default_factory=dict)
 
     def median(self, side: str, figure: str = "per_second") -> float:
         return statistics.median(run[figure] for run in self.runs[side])
@@ -48,9 +52,6 @@ class Measured:
 
 @dataclass
 class Results:
-    hardware: str
-    sync_us: Run
-    versions: dict[str, str] = field(default_factory=dict)
     # The highest CPU use of each broker without clients, as a share of one core.
     idle_cpu: Run = field(default_factory=dict)
     series: dict[str, Measured] = field(default_factory=dict)
