@@ -88,10 +88,12 @@ class Jvm:
 
 
 class Jms(Jvm):
-    def __init__(self, trust_store: Path, password: str) -> None:
+    def __init__(self, trust_store: Path | None = None, password: str = "") -> None:
         super().__init__(self.compiled)
-        self.command = ["java", "-Xms1g", "-Xmx1g", "-cp", CLASS_PATH, f"-Djavax.net.ssl.trustStore={trust_store}"]
-        self.command += [f"-Djavax.net.ssl.trustStorePassword={password}"]
+        self.command = ["java", "-Xms1g", "-Xmx1g", "-cp", CLASS_PATH]
+        if trust_store:
+            self.command += [f"-Djavax.net.ssl.trustStore={trust_store}"]
+            self.command += [f"-Djavax.net.ssl.trustStorePassword={password}"]
         self.command += ["-Djdk.tls.client.cipherSuites=TLS_AES_128_GCM_SHA256", "replicamq.bench.Bench"]
 
     def compiled(self) -> list[str]:
