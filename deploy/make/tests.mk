@@ -229,6 +229,8 @@ test-manual: build-dev ## the commands and links in the documents
 test-deploy-long: build-dev ## test-scripts, test-manual and test-lanes with the slow tests, which include the stores in containers
 	deploy/deps mysql
 	$(PYTEST) tests/deploy_py --long --ignore tests/deploy_py/test_released_rust.py --ignore-glob '*/test_systemd_*.py'
+	deploy/deps figures
+	deploy/deps kubernetes
 	$(PYTEST) tests/benchmarks --long
 	$(PYTEST) tests/lanes --long
 

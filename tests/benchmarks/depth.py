@@ -7,24 +7,24 @@ import time
 from cluster_handle import binary, clean_environment
 
 BODY_BYTES = 100
-# Sent and received in each turn, and how many turns the queues take.
+# The most that are sent and received in each turn, and how many turns the queues take.
 COUNT = 500_000
 TURNS = 5
 
 
-def timed(*command: str) -> float:
+def timed(count: int, *command: str) -> float:
     """Messages of one turn a second."""
     began = time.monotonic()
     subprocess.run([str(binary()), *command], env=clean_environment(), check=True, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    return COUNT / (time.monotonic() - began)
+    return count / (time.monotonic() - began)
 
 
 def send(broker: str, queue: str, count: int) -> float:
-    return timed("send", "--broker", broker, queue, "--count", str(count), "--size", str(BODY_BYTES), "--in-flight", "500")
+    return timed(count, "send", "--broker", broker, queue, "--count", str(count), "--size", str(BODY_BYTES), "--in-flight", "500")
 
 
-def receive(broker: str, queue: str) -> float:
-    return timed("receive", "--broker", broker, queue, "--count", str(COUNT), "--prefetch", "1000")
+def receive(broker: str, queue: str, count: int) -> float:
+    return timed(count, "receive", "--broker", broker, queue, "--count", str(count), "--prefetch", "1000")
 
 
 def median(values: list[float]) -> float:
@@ -39,7 +39,8 @@ def figures(broker: str, resident_mib, depth: int) -> None:
     send(broker, deep, depth)
     filled = depth / (time.monotonic() - began)
     memory = resident_mib()
-    turns = [[send(broker, queue, COUNT) for queue in (empty, deep)] + [receive(broker, queue) for queue in (empty, deep)] for _ in range(TURNS)]
+    count = min(COUNT, depth)
+    turns = [[send(broker, queue, count) for queue in (empty, deep)] + [receive(broker, queue, count) for queue in (empty, deep)] for _ in range(TURNS)]
     sent_empty, sent_deep, received_empty, received_deep = (list(column) for column in zip(*turns))
     print(f"\n| messages/s, bodies of {BODY_BYTES} bytes | empty queue | {depth:,} waiting | ratio |\n|---|---|---|---|")
     for name, without, beside in (("sent", sent_empty, sent_deep), ("received", received_empty, received_deep)):
