@@ -312,6 +312,11 @@ impl Ledger {
         }
     }
 
+    /// Whether a queue or a topic has a stored message.
+    pub fn has_messages(&self) -> bool {
+        !self.contents.kept.is_empty()
+    }
+
     /// Whether consumers have finished or rejected every stored message that cannot expire.
     pub(crate) fn is_finished(&self) -> bool {
         self.contents.kept.values().all(|&(message, _)| {

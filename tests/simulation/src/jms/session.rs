@@ -256,6 +256,7 @@ impl Session {
         self.profile.closes_when_idle
             && cx.world.phase != Phase::Faulty
             && cx.world.now_us - self.active_us > IDLE_US
+            && cx.world.checkers.ledger.has_messages()
             && (self.profile.options.mode == Mode::Lazy || cx.world.checkers.ledger.is_finished())
     }
 

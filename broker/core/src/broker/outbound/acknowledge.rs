@@ -182,10 +182,9 @@ impl Broker {
                 self.redeliveries.sorting.insert(subscription.connection);
             }
             finished
+        } else if acknowledge.disposition == Disposition::Expired {
+            ranges.expire((&claim, acknowledge.delivery), outstanding, now_ms)
         } else {
-            if acknowledge.disposition == Disposition::Expired {
-                ranges.note_expiry();
-            }
             ranges.give_up(&claim, outstanding, now_ms)
         };
         if acknowledge.disposition == Disposition::Expired && meant.is_empty() {

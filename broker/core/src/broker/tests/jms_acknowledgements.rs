@@ -88,6 +88,36 @@ fn old_copies_remove_only_their_own_redeliveries_and_only_if_the_client_discards
 }
 
 #[test]
+fn an_expired_end_of_a_batch_is_no_old_copy_of_another_message_with_its_id() {
+    let (mut harness, _) = prefetched(Limits::default(), 0);
+    let send = |harness: &mut Harness, id: &str| {
+        let id = id.to_owned();
+        harness.send_with(
+            A,
+            Message {
+                id,
+                ..message("q", "x")
+            },
+            |_| {},
+        );
+        harness.run();
+    };
+    send(&mut harness, "ID:reused");
+    harness.step(D, Command::Disconnect);
+    consume(&mut harness, "ID:d");
+    send(&mut harness, "ID:finished");
+    send(&mut harness, "ID:reused");
+    let later = harness.delivered();
+    acknowledge(&mut harness, &[&later[1]], |it, _| {
+        it.disposition = Disposition::Expired;
+    });
+    acknowledge(&mut harness, &[&later[0], &later[1]], |_, details| {
+        details.keeps_producer_id = true;
+    });
+    assert_eq!(harness.depth("q"), 1);
+}
+
+#[test]
 fn a_stale_range_fails_its_transaction_every_time() {
     let (mut harness, old) = prefetched(Limits::default(), 5);
     harness.step(D, Command::Disconnect);

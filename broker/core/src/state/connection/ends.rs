@@ -86,7 +86,10 @@ impl Candidates<'_> {
             if self.has(delivery, id) {
                 return End::Current(delivery);
             }
-            let old_copy = id.filter(|_| accepts_old_copy);
+            // A producer may have given another message the same id.
+            let ranges = self.subscription.ranges.as_ref();
+            let has_expired = ranges.is_some_and(|it| it.has_expired(delivery));
+            let old_copy = id.filter(|_| accepts_old_copy && !has_expired);
             let redelivery = old_copy.and_then(|id| self.redelivery_of(id));
             redelivery.map_or(End::Unknown, End::OldCopy)
         };

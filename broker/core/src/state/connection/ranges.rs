@@ -2,7 +2,8 @@
 //!
 //! The acknowledgement has a first message, a last one and a count, in the order in which the application got
 //! them. That order can differ from the broker's: a client may hand over urgent messages first, redeliver
-//! locally, discard an expired message on arrival, or drop one at which a listener threw.
+//! locally, discard an expired message on arrival, or drop one at which a listener threw. After a reconnection, the
+//! count can also include stale copies: those that were waiting in the client for a local redelivery.
 //!
 //! | Acknowledgement | Removed |
 //! |---|---|
@@ -10,7 +11,7 @@
 //! | In a transaction, and the count fits the range | The range |
 //! | Any other in a transaction | Nothing: it is refused |
 //! | An end is not a current delivery | The other end |
-//! | The counts cover all that the client can have taken | All of that |
+//! | The counts cover all that the client can have taken, and it has not reconnected | All of that |
 //! | The count fits the range | Those that nothing can have overtaken |
 //! | The same, under `trust_delivery_order` | The range: priorities are ignored |
 //! | From a client that is known to sort by priority | Those that it must have taken before the last |
@@ -125,6 +126,10 @@ struct Doubt {
     due_ms: Option<u64>,
     /// A count may include a message that is not outstanding.
     may_overcount: bool,
+    /// Set if a stale copy may have been counted in place of a delivery, although the counts agree.
+    stale_due_ms: Option<u64>,
+    /// The latest delivery that a client which reorders may have counted. It can be later than `passed`.
+    reach: Option<DeliveryId>,
     /// Only the possibility that the client sorts keeps the counted deliveries from being removed.
     is_avoidable: bool,
 }
@@ -148,6 +153,9 @@ pub(crate) struct Ranges {
     shuffled_to: Option<DeliveryId>,
     /// The least urgent level among the withdrawn deliveries that the client may still hold and count.
     withdrawn_level: Option<usize>,
+    /// The least urgent level among the ends of its acknowledgements.
+    finished_level: Option<usize>,
+    last_expired: Option<DeliveryId>,
     pub(crate) refused: Refused,
     /// The broker has refused a send of the consumer's session since its last acknowledgement.
     refused_result: Option<results::Awaited>,
@@ -194,7 +202,7 @@ impl Ranges {
 
     /// When [`withdraw`](Self::withdraw) is due.
     pub(crate) fn due_ms(&self) -> Option<u64> {
-        self.doubt.due_ms
+        self.doubt.due_ms.or(self.doubt.stale_due_ms)
     }
 
     /// The deliveries that an acknowledgement outside a transaction proves to be finished.
@@ -218,6 +226,10 @@ impl Ranges {
         self.sorts_by_priority |= first > last
             && level(&outstanding[&first].message) < last_level
             && self.delayed_to.is_none();
+        let ends_level = last_level.max(level(&outstanding[&first].message));
+        self.finished_level = self.finished_level.max(Some(ends_level));
+        let may_count_stale = self.may_have_stale_copies(claim, outstanding);
+        self.doubt.stale_due_ms = may_count_stale.then_some(now_ms + DOUBT_MS);
 
         let total = self.doubt.counted + claim.count;
         let is_in_order = self.is_in_order(claim, outstanding);
@@ -245,6 +257,10 @@ impl Ranges {
             return finished;
         }
         doubt.passed = Some(passed);
+        if self.sorts_by_priority {
+            doubt.reach = doubt.reach.max(overtakers(last, outstanding).last());
+        }
+        doubt.reach = doubt.reach.max(self.shuffled_to);
         doubt.is_avoidable = is_in_order && !self.sorts_by_priority && self.delayed_to.is_none();
         doubt.due_ms = if doubt.counted + doubt.uncounted >= DOUBTS_MAX {
             Some(now_ms)
@@ -297,7 +313,7 @@ impl Ranges {
     ) -> Option<Vec<DeliveryId>> {
         let may_overcount = self.doubt.may_overcount
             || self.withdrawn_level.is_some()
-            || (claim.consumer.has_reconnected && !self.sorts_by_priority);
+            || claim.consumer.has_reconnected;
         if may_overcount {
             return None;
         }
@@ -312,6 +328,16 @@ impl Ranges {
         let mut possible = keys(outstanding.range(..=last));
         possible.extend(overtakers(last, outstanding));
         (possible.len() == total).then_some(possible)
+    }
+
+    /// Whether a client that sorts by priority may have taken a stale copy between the ends of a batch. A stale copy
+    /// precedes the deliveries of its priority, so it is gone when one of those, or a less urgent one, is finished.
+    fn may_have_stale_copies(&self, claim: &Claim, outstanding: &Outstanding) -> bool {
+        let is_unfinished = |entry: &Entry| Some(level(&entry.message)) > self.finished_level;
+        claim.consumer.has_reconnected
+            && !claim.consumer.may_skip
+            && !self.ignores_priorities()
+            && (self.sorts_by_priority || outstanding.values().any(is_unfinished))
     }
 
     /// Whether priority is known to be the only reason for the client's order.
@@ -344,7 +370,9 @@ impl Ranges {
             if is_orderly && self.delayed_to.is_none() && before.clone().all(|one| precedes(&one)) {
                 return keys(before);
             }
-            let overtakers = if Some(last) <= self.shuffled_to {
+            let overtakers = if self.may_have_stale_copies(claim, outstanding) {
+                usize::MAX
+            } else if Some(last) <= self.shuffled_to {
                 outstanding.range((Excluded(last), Unbounded)).count()
             } else if ignores_priorities {
                 0
@@ -456,9 +484,26 @@ impl Ranges {
         meant
     }
 
-    /// The client discarded an expired message. Another of its threads may count that message too.
-    pub(crate) fn note_expiry(&mut self) {
+    /// The deliveries that the client has discarded as expired. Another of its threads may count the last one too,
+    /// whose number is `delivery`.
+    pub(crate) fn expire(
+        &mut self,
+        (claim, delivery): (&Claim, DeliveryId),
+        outstanding: &Outstanding,
+        now_ms: u64,
+    ) -> Vec<DeliveryId> {
         self.doubt.may_overcount = true;
+        self.last_expired = Some(delivery);
+        if claim.count == 1 {
+            // It is no failed batch, even if the message has already joined a transaction.
+            return claim.with_ends(Vec::new());
+        }
+        self.give_up(claim, outstanding, now_ms)
+    }
+
+    /// Whether this is the delivery that the client has last discarded as expired. It was not redelivered.
+    pub(crate) fn has_expired(&self, delivery: DeliveryId) -> bool {
+        self.last_expired == Some(delivery)
     }
 
     /// The deliveries that are proven finished because all that could have overtaken them has gone otherwise.
@@ -467,7 +512,7 @@ impl Ranges {
         let is_covered = self.doubt.counted == outstanding.len() && newest <= self.doubt.passed;
         if !is_covered
             || newest.is_none()
-            || self.doubt.due_ms.is_some()
+            || self.due_ms().is_some()
             || self.withdrawn_level.is_some()
         {
             return Vec::new();
@@ -494,13 +539,21 @@ impl Ranges {
     pub(crate) fn withdraw(&mut self, outstanding: &Outstanding) -> Vec<DeliveryId> {
         let doubt = std::mem::take(&mut self.doubt);
         let passed = outstanding.range(..=doubt.passed.unwrap_or(DeliveryId(0)));
-        let levels = passed.clone().map(|(_, entry)| level(&entry.message));
-        let held = levels.filter(|level| {
-            (self.sorts_by_priority && *level > doubt.level) || self.shuffled_to.is_some()
+        let is_held = |entry: &Entry| {
+            let is_behind = self.sorts_by_priority && level(&entry.message) > doubt.level;
+            is_behind || self.shuffled_to.is_some()
+        };
+        // Those that the client has taken ahead of their turn would otherwise stay until it closes.
+        let ahead = outstanding.iter().filter(|(delivery, entry)| {
+            let may_be_taken = level(&entry.message) < doubt.level || self.shuffled_to.is_some();
+            Some(**delivery) > doubt.passed && Some(**delivery) <= doubt.reach && may_be_taken
         });
-        self.withdrawn_level = self.withdrawn_level.max(held.max());
+        let held = passed.clone().filter(|(_, entry)| is_held(entry));
+        let levels = held.chain(ahead.clone()).map(|it| level(&it.1.message));
+        let (held_level, withdrawn) = (levels.max(), keys(passed.chain(ahead)));
+        self.withdrawn_level = self.withdrawn_level.max(held_level);
         self.doubt.may_overcount = true;
-        keys(passed)
+        withdrawn
     }
 }
 

@@ -8,6 +8,7 @@ use proptest::test_runner::RngSeed;
 use replicamq_proto::store::v1::Message;
 
 use super::*;
+use crate::api::ids::TransactionId;
 use crate::state::entry::Held;
 
 const CURRENT: Traits = Traits {
@@ -19,6 +20,10 @@ const CURRENT: Traits = Traits {
 };
 const OLD: Traits = Traits {
     announces_redeliveries: false,
+    ..CURRENT
+};
+const RECONNECTED: Traits = Traits {
+    has_reconnected: true,
     ..CURRENT
 };
 const DUPS_OK: Traits = Traits {
@@ -94,6 +99,12 @@ impl Consumer {
             .ranges
             .give_up(&self.claim(taken), &self.outstanding, 0);
         self.remove(&meant)
+    }
+
+    fn expire(&mut self, number: u64) -> Vec<u64> {
+        let claim = (&self.claim(&[number]), DeliveryId(number));
+        let expired = self.ranges.expire(claim, &self.outstanding, 0);
+        self.remove(&expired)
     }
 
     fn withdraw(&mut self) -> Vec<u64> {
@@ -187,8 +198,7 @@ fn too_many_doubts_are_due_at_once() {
 #[test]
 fn an_expired_message_that_is_counted_twice_removes_no_other() {
     let mut consumer = Consumer::new(CURRENT, &[4; 4]);
-    consumer.remove(&[DeliveryId(4)]);
-    consumer.ranges.note_expiry();
+    assert_eq!(consumer.expire(4), [4]);
     assert_eq!(consumer.accept(&[1, 4, 2]), [1, 2]);
 }
 
@@ -227,6 +237,44 @@ fn a_batch_that_began_on_an_earlier_connection_is_redelivered_at_once() {
     assert_eq!(consumer.accept(&[4, 5, 6]), [4, 5, 6]);
 }
 
+#[test]
+fn a_stale_copy_inside_a_batch_stands_for_no_other_delivery() {
+    let mut sorting = Consumer::new(RECONNECTED, &[4, 9, 4, 0, 4]);
+    assert_eq!(sorting.accept(&[2, 77, 1]), [1, 2]);
+    assert_eq!(sorting.accept(&[3, 5]), [3, 5]);
+
+    // Nothing has shown yet that this client sorts.
+    let mut unknown = Consumer::new(RECONNECTED, &[9, 4, 9]);
+    assert_eq!(unknown.accept(&[1, 77, 3]), [1, 3]);
+    assert_eq!(unknown.ranges.remainder(&unknown.outstanding), []);
+    assert_eq!(unknown.ranges.due_ms(), Some(DOUBT_MS));
+    assert_eq!(unknown.withdraw(), [2]);
+}
+
+#[test]
+fn an_urgent_delivery_that_was_counted_ahead_of_its_turn_is_redelivered() {
+    let mut consumer = Consumer::new(RECONNECTED, &[4, 9, 9, 4]);
+    assert_eq!(consumer.accept(&[2, 3, 1]), [1, 2]);
+    assert_eq!(consumer.withdraw(), [3]);
+}
+
+#[test]
+fn an_expiry_inside_a_transaction_does_not_take_a_refused_batch_along() {
+    let mut consumer = Consumer::new(CURRENT, &[4, 4]);
+    let refused = &mut consumer.ranges.refused;
+    refused.note(TransactionId(1), [DeliveryId(1)]);
+    assert_eq!(consumer.commit(&[2]), Some(vec![2]));
+    assert_eq!(consumer.expire(2), [0_u64; 0]);
+}
+
+#[test]
+fn counts_are_trusted_again_once_a_reconnected_client_has_taken_the_lowest_priority() {
+    let mut consumer = Consumer::new(RECONNECTED, &[9, 4, 9, 9, 4, 9, 4, 9]);
+    assert_eq!(consumer.accept(&[1, 2, 3]), [1, 3]);
+    assert_eq!(consumer.accept(&[4, 5]), [2, 4, 5]);
+    assert_eq!(consumer.accept(&[6, 7, 8]), [6, 7, 8]);
+}
+
 /// The consumer side of the Java client.
 #[derive(Default)]
 struct Client {
@@ -243,6 +291,12 @@ struct Client {
 }
 
 impl Client {
+    fn dispatch(&mut self, consumer: &mut Consumer, priority: u32) {
+        let number = consumer.deliver(priority);
+        self.priorities.insert(number, priority);
+        self.in_transit.push_back(number);
+    }
+
     fn take(&mut self) -> Option<u64> {
         let rank = |at: &usize| (9 - self.priorities[&self.buffer[*at]]) * u32::from(self.sorts);
         let next = (0..self.buffer.len()).min_by_key(rank)?;
@@ -306,11 +360,7 @@ proptest! {
         let mut has_skipped = false;
         for (step, priority) in steps {
             match step {
-                0..4 => {
-                    let number = consumer.deliver(priority % levels);
-                    client.priorities.insert(number, priority % levels);
-                    client.in_transit.push_back(number);
-                }
+                0..4 => client.dispatch(&mut consumer, priority % levels),
                 4..7 => client.buffer.append(&mut client.in_transit),
                 7..12 => {
                     let next = client.take();
@@ -329,5 +379,32 @@ proptest! {
         }
         client.acknowledge(&mut consumer);
         prop_assert!(has_skipped || consumer.outstanding.is_empty());
+    }
+
+    /// The client has kept copies of the first deliveries from its last connection.
+    #[test]
+    fn stale_copies_remove_nothing_unfinished(
+        sorts in any::<bool>(),
+        stale in prop::collection::vec(0..3_u32, 1..4),
+        steps in prop::collection::vec((0..14_u8, 0..3_u32), 0..60),
+    ) {
+        let mut consumer = Consumer::new(RECONNECTED, &[]);
+        let mut client = Client { sorts, ..Client::default() };
+        for (number, priority) in (1_000..).zip(stale) {
+            client.priorities.insert(number, priority);
+            client.buffer.push_back(number);
+            client.dispatch(&mut consumer, priority);
+        }
+        for (step, priority) in steps {
+            match step {
+                0..3 => client.dispatch(&mut consumer, priority),
+                3..7 => client.buffer.extend(client.in_transit.pop_front()),
+                7..12 => {
+                    let next = client.take();
+                    client.taken.extend(next);
+                }
+                _ => client.acknowledge(&mut consumer),
+            }
+        }
     }
 }
