@@ -7,6 +7,7 @@ mod flow;
 mod full_volume;
 mod interop;
 mod lifecycle;
+mod lost_directory;
 mod ordered;
 mod transactions;
 

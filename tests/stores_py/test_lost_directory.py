@@ -2,13 +2,12 @@
 
 import shutil
 import subprocess
-from contextlib import contextmanager
 
 import pytest
 
 from cluster_handle import binary
 from support.brokers.nodes import Standalone, until
-from support.lacking import not_tested
+from support.mounts import mounted
 from support.networks.traffic import numbered
 
 QUEUE = "/queue/orders"
@@ -26,16 +25,6 @@ def waits_for_storage(broker):
     assert broker.passes("live")
     assert not broker.passes("ready")
     assert not broker.accepts_clients()
-
-
-@contextmanager
-def mounted(source, point):
-    if subprocess.run(["mount", "--bind", source, point], capture_output=True).returncode != 0:
-        not_tested("a file system cannot be mounted")
-    try:
-        yield
-    finally:
-        subprocess.run(["umount", "--lazy", point], check=True)
 
 
 def keys_of(flavor, path):

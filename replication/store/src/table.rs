@@ -20,7 +20,7 @@ use rocksdb::{
     ColumnFamily, DB, ErrorKind, FlushOptions, ReadOptions, ReadTier, WriteBatch, WriteOptions,
 };
 
-use self::options::{families, quiet_settings, settings, unkept};
+use self::options::{families, settings, unkept};
 use crate::merged::Merged;
 use crate::pending::Pending;
 use crate::{CheckpointError, FatalError, Load, Options, files};
@@ -184,7 +184,7 @@ impl Table {
 
     /// Leaves out each file of which some cannot be read, and keeps it beside the others.
     pub(crate) fn repair(path: &Path) -> Result<(), TableError> {
-        DB::repair(&quiet_settings(), path).map_err(sort)
+        DB::repair(&settings(), path).map_err(sort)
     }
 
     fn meta(&self) -> &ColumnFamily {
@@ -457,7 +457,7 @@ impl Table {
 
 fn open_to_read(path: &Path) -> Result<DB, TableError> {
     let families = families(&Options::new(path, ""), false);
-    DB::open_cf_descriptors_read_only(&quiet_settings(), path, families, false).map_err(sort)
+    DB::open_cf_descriptors_read_only(&settings(), path, families, false).map_err(sort)
 }
 
 fn floor(db: &DB, meta: &ColumnFamily, options: &ReadOptions) -> Result<Floor, TableError> {

@@ -1,7 +1,8 @@
 //! The RocksDB options of the store, its column families and its full scans.
 
 use rocksdb::{
-    BlockBasedOptions, Cache, ColumnFamilyDescriptor, DBCompressionType, LogLevel, ReadOptions,
+    BlockBasedOptions, Cache, ColumnFamilyDescriptor, DBCompressionType, InfoLogger, LogLevel,
+    ReadOptions,
 };
 
 use super::META;
@@ -25,14 +26,14 @@ const DELETION_WINDOW: usize = 4096;
 const LEVEL_0_TABLES_MAX: i32 = 36;
 const PENDING_COMPACTION_BYTES_MAX: usize = 256 << 30;
 
-/// For whoever has no use for RocksDB's own log.
-pub(super) fn quiet_settings() -> rocksdb::Options {
-    let mut settings = settings();
-    settings.set_info_logger(rocksdb::InfoLogger::new_callback_logger(
-        LogLevel::Fatal,
-        |_, _| {},
-    ));
-    settings
+/// Replaces RocksDB's file `LOG`, which it would keep writing after the directory or its lock is lost. Its errors
+/// also reach the callers, which report them.
+fn logger() -> InfoLogger {
+    InfoLogger::new_callback_logger(LogLevel::Warn, |level, line| {
+        if !matches!(level, LogLevel::Header) {
+            tracing::debug!("RocksDB: {}", replicamq_log::shown(line));
+        }
+    })
 }
 
 /// For whoever reads everything once, and wants it checked.
@@ -54,9 +55,7 @@ pub(super) fn settings() -> rocksdb::Options {
     options.set_skip_stats_update_on_db_open(true);
     options.set_bytes_per_sync(SYNC_BYTES);
     options.set_compaction_readahead_size(READ_AHEAD_BYTES);
-    options.set_keep_log_file_num(2);
-    options.set_max_log_file_size(1 << 20);
-    options.set_log_level(LogLevel::Warn);
+    options.set_info_logger(logger());
     options.set_stats_dump_period_sec(0);
     options.set_stats_persist_period_sec(0);
     options.set_max_manifest_file_size(4 << 20);

@@ -24,9 +24,8 @@ fn wait_for_mark(rig: &Rig, epoch: u64) {
 
 fn assert_unchanged(root: &Path, before: &BTreeMap<PathBuf, Vec<u8>>) {
     let after = tree(root);
-    // RocksDB reports the refused writes in its diagnostic log, and a spare segment is made in the background.
-    let is_data =
-        |path: &&PathBuf| !path.ends_with("LOG") && !path.to_string_lossy().contains("spare");
+    // A spare segment is made in the background.
+    let is_data = |path: &&PathBuf| !path.to_string_lossy().contains("spare");
     let mut paths = before.keys().chain(after.keys()).filter(is_data);
     assert_eq!(paths.find(|it| before.get(*it) != after.get(*it)), None);
 }
