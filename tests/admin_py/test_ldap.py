@@ -121,6 +121,18 @@ def test_tls_needs_the_right_authority(configure, slapd, start_tls):
     assert "not valid for name" in node.log()
 
 
+def test_a_replaced_authority_is_used_and_an_unusable_one_is_reported(configure, slapd, tmp_path):
+    ca = tmp_path / "trusted.pem"
+    ca.write_text((slapd.folder / "orders.pem").read_text())
+    node = configure(ldap_url=slapd.secure_url, ldap_ca=ca)
+    assert UNAVAILABLE in log_in(node, "alice", "secret")
+    ca.write_text("")
+    until("the file is reported", lambda: f"a TLS file cannot be loaded: {ca}" in node.log())
+    ca.write_text((slapd.folder / "ca.pem").read_text())
+    until("the new CA is trusted", lambda: log_in(node, "alice", "secret") == "alice")
+    until("the problem has ended", lambda: 'has ended problem="tls_file_unusable"' in node.log())
+
+
 @pytest.mark.parametrize("form", long_except(REQUIREMENTS, "common-name"))
 def test_a_legacy_certificate_works_or_the_log_says_what_it_needs(configure, tmp_path, form):
     legacy = legacy_certificate(tmp_path / "legacy", form)

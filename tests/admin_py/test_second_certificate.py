@@ -9,6 +9,7 @@ import pytest
 from cluster_handle import free_ports
 from support.brokers import doors
 from support.brokers.nodes import replicamq, until
+from support.failover.observe import problems
 
 
 @pytest.fixture
@@ -50,18 +51,26 @@ def test_an_unusable_renewal_is_a_problem_until_it_is_corrected(start_broker, tm
     node = start_broker(f'mqtt = "ssl://127.0.0.1:{port}"\n{settings}')
     before = keys["tls_certificate"].read_text()
 
-    def problems():
-        return [it["summary"] for it in node.command_json("status")["problems"] if it["code"] == "tls_file_unusable"]
-
     def serves(certificate):
         return ssl.get_server_certificate(("127.0.0.1", port)).split() == certificate.split()
 
     if fault == "missing key":
         keys["tls_key"].unlink()
     keys["tls_sni_certificate"].replace(keys["tls_certificate"])
-    (summary,) = until("the file is reported", problems)
+    summary = until("the file is reported", lambda: problems(node).get("tls_file_unusable"))
     assert str(keys["tls_key"]) in summary and node.command_json("status")["node"] in summary
     assert serves(before)
     keys["tls_sni_key"].replace(keys["tls_key"])
     until("the renewed certificate is served", lambda: serves(keys["tls_certificate"].read_text()))
-    until("the problem has ended", lambda: not problems())
+    until("the problem has ended", lambda: "tls_file_unusable" not in problems(node))
+
+
+def test_an_issuers_unusable_authority_is_a_problem_until_a_reload_drops_it(start_broker, tmp_path, keys):
+    ca, (port,) = tmp_path / "ca.pem", free_ports(1)
+    issuer = f'[[issuer]]\nname = "a"\nurl = "https://127.0.0.1:{port}"\naudience = "mq"\n'
+    node = start_broker(f'{issuer}tls_ca = "{ca}"\n')
+    ca.unlink()
+    assert str(ca) in until("the file is reported", lambda: problems(node).get("tls_file_unusable"))
+    node.configuration.write_text(node.configuration.read_text().split("tls_ca")[0])
+    node.reload()
+    until("the problem has ended", lambda: "tls_file_unusable" not in problems(node))

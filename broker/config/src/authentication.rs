@@ -160,6 +160,13 @@ pub struct Ldap {
     pub timeout: Duration,
 }
 
+impl Ldap {
+    /// Whether any server is reached over TLS.
+    pub fn uses_tls(&self) -> bool {
+        self.start_tls || self.urls.iter().any(|url| url.starts_with("ldaps:"))
+    }
+}
+
 impl Authentication {
     /// Whether any source of users is configured. Without one, every client may connect.
     pub fn is_required(&self) -> bool {

@@ -16,6 +16,7 @@ use anyhow::Context;
 use replicamq_config::Ldap;
 use replicamq_panics::{Scope, contain};
 use replicamq_transport::clock::monotonic_ms;
+use replicamq_transport::renewed::Renewed;
 use replicamq_transport::tls::service::ldap_config;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::timeout;
@@ -44,7 +45,7 @@ type Found = Option<Arc<Entry>>;
 pub(super) struct Directory {
     config: Ldap,
     /// Set if any server uses TLS.
-    tls: Option<Arc<ClientConfig>>,
+    tls: Option<Renewed<Arc<ClientConfig>, String>>,
     connections: Semaphore,
     /// The server that answered last.
     preferred: AtomicUsize,
@@ -72,11 +73,16 @@ impl Directory {
     pub(super) fn new(config: &Ldap) -> Result<Self, Invalid> {
         search::check_filters(config)?;
         let mut tls = None;
-        if config.start_tls || config.urls.iter().any(|url| url.starts_with("ldaps:")) {
-            let loaded = ldap_config(config.ca.as_deref(), config.ca_store.as_ref());
+        if config.uses_tls() {
+            let (ca, store) = (config.ca.clone(), config.ca_store.clone());
+            let paths = Vec::from_iter(ca.clone());
+            let read = move || {
+                ldap_config(ca.as_deref(), store.as_ref()).map_err(|error| format!("{error:#}"))
+            };
+            let loaded = Renewed::new("the CA certificates for LDAP", paths, read);
             tls = Some(loaded.map_err(|error| Invalid {
                 key: ca_key(config),
-                problem: format!("cannot load the CA certificates for LDAP: {error:#}"),
+                problem: format!("cannot load the CA certificates for LDAP: {error}"),
                 hint: "set ldap_ca to the PEM file of the CA that signed the LDAP server's certificate, or set ldap_truststore and ldap_truststore_password",
             })?);
         }
@@ -177,7 +183,10 @@ impl Directory {
         password: Option<&str>,
     ) -> anyhow::Result<Option<Entry>> {
         let is_secure = self.config.start_tls || url.starts_with("ldaps:");
-        let tls = self.tls.clone().filter(|_| is_secure);
+        let tls = match &self.tls {
+            Some(trusted) if is_secure => Some(trusted.get().await),
+            _ => None,
+        };
         let connected = Transport::connect(url, tls, ca_key(&self.config)).await;
         let (transport, mut ldap) = connected.context("cannot connect")?;
         let requests = async move {

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::path::PathBuf;
 
-use replicamq_config::{Config, KeyStores, Tls};
+use replicamq_config::{Config, KeyStores, Ldap, Tls};
 
 use super::nodes::mutual;
-use super::{Trust, database, listener};
+use super::{Trust, database, listener, service};
 use crate::renewed::{LOOK_EVERY_MS, Stamp};
 
 /// The files of one end of a TLS link.
@@ -97,6 +97,17 @@ impl FileCheck {
                 database::connector(&tls).map(drop)
             }));
         }
+        let logins = &config.authentication;
+        if let Some(ldap) = logins.ldap.clone().filter(Ldap::uses_tls) {
+            links.push(Link::new(Vec::from_iter(ldap.ca.clone()), move || {
+                service::ldap_config(ldap.ca.as_deref(), ldap.ca_store.as_ref()).map(drop)
+            }));
+        }
+        for ca in logins.issuers.iter().filter_map(|it| it.tls_ca.clone()) {
+            links.push(Link::new(vec![ca.clone()], move || {
+                service::authorities(Some(&ca)).map(drop)
+            }));
+        }
         links.retain(|link| !link.paths.is_empty());
         Self {
             links,
@@ -105,9 +116,9 @@ impl FileCheck {
         }
     }
 
-    /// Whether [`Self::run`] should be called now.
+    /// Whether [`Self::run`] should be called now. A check without files is due once, to end an earlier one's failures.
     pub fn is_due(&self, now_ms: u64) -> bool {
-        !self.links.is_empty() && now_ms >= self.due_ms
+        self.due_ms == 0 || (!self.links.is_empty() && now_ms >= self.due_ms)
     }
 
     /// Blocks while it reads the files.

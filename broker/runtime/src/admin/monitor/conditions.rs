@@ -1,6 +1,7 @@
 //! Faults that a node detects in itself. The status of every node lists them as problems.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -217,9 +218,14 @@ impl AdminHandle {
     /// must run. Never returns.
     pub(crate) async fn watch_conditions(self) {
         let thread = tokio::runtime::Handle::current().metrics();
-        let mut files = FileCheck::new(self.config());
+        let mut config = self.own_config();
+        let mut files = FileCheck::new(&config);
         loop {
             tokio::time::sleep(CHECK_INTERVAL).await;
+            let before = std::mem::replace(&mut config, self.own_config());
+            if !Arc::ptr_eq(&before, &config) {
+                files = FileCheck::new(&config);
+            }
             let busy_ms = milliseconds(thread.worker_total_busy_duration(0));
             let published = &self.monitor().thread_busy_ms;
             published.store(busy_ms, Ordering::Relaxed);
@@ -237,7 +243,7 @@ impl AdminHandle {
             files
         };
         let Ok(files) = tokio::task::spawn_blocking(inherit(check)).await else {
-            return FileCheck::new(self.config());
+            return FileCheck::new(&self.own_config());
         };
         let failures: Vec<_> = files.failures().collect();
         let detail = (!failures.is_empty())
