@@ -129,6 +129,41 @@ def test_a_rotation_closes_only_the_connections_of_the_retired_password(new_clus
             after.send("/queue/orders", "still open")
 
 
+@pytest.mark.parametrize("kind", [(), ("--console",)], ids=["messaging", "console"])
+def test_a_dry_run_lists_the_previous_passwords_logins_on_every_admin_port(new_cluster, kind):
+    cluster = new_cluster(ROLES + users("root")).start()
+    master = cluster.serving()
+    first, second = (node for node in cluster.nodes if node is not master)
+    definitions(master, "adopt")
+
+    def user(*words, stdin=""):
+        done = master.command("user", *words, "scraper", *kind, stdin=stdin)
+        assert done.returncode == 0, done.stderr
+        return done.stdout
+
+    def scrape(node, password):
+        until("the login works", lambda: node.get("/metrics", login=("scraper", password)).status == 200)
+
+    def listed():
+        rows = map(str.split, user("retire", "--dry-run").splitlines())
+        return {row[1] for row in rows if row[:1] == ["127.0.0.1"]}
+
+    user("add", "--groups", "ops", stdin="old")
+    scrape(master, "old")
+    user("rotate", stdin="new")
+    scrape(second, "new")
+    assert "No login on an admin port" in user("retire", "--dry-run")
+    scrape(first, "old")
+    assert listed() == {first.key("node")}
+    scrape(master, "old")
+    assert listed() == {first.key("node"), master.key("node")}
+    second.stop()
+    assert f"The logins at {second.key('node')} are unknown" in user("retire", "--dry-run")
+    user("retire")
+    user("rotate", stdin="newer")
+    assert listed() == set()
+
+
 def test_the_two_passwords_in_a_store_of_keyspace_8_are_valid(tmp_path):
     with tarfile.open(Path(__file__).with_name("two-passwords-v8.tar.gz")) as archive:
         archive.extractall(tmp_path / "data", filter="data")

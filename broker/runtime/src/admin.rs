@@ -28,6 +28,7 @@ pub(crate) mod monitor;
 mod node_loop;
 mod operate;
 mod password;
+mod previous_logins;
 mod query;
 mod reload;
 mod server;

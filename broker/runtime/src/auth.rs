@@ -141,6 +141,7 @@ pub(crate) struct Authenticator {
     throttle: Throttle,
     verified: verified::Verified,
     used_passwords: rotation::UsedPasswords,
+    operator_logins: rotation::OperatorLogins,
     /// Makes the digests of passwords useless outside this process.
     salt: [u8; 32],
     pub(crate) order: order::LoginOrder,
@@ -162,6 +163,7 @@ impl Authenticator {
             sources: watch::Sender::new((Arc::new(sources), 0)),
             verified: verified::Verified::new(),
             used_passwords: rotation::UsedPasswords::default(),
+            operator_logins: rotation::OperatorLogins::new(),
             salt: rand::random(),
             order: order::LoginOrder::new(),
             hashing: hashing::Hashing::new(),
@@ -230,13 +232,8 @@ impl Authenticator {
     pub(crate) fn authenticate<'a>(
         &'a self,
         credentials: &'a Credentials,
-    ) -> BoxFuture<'a, Result<Arc<Principal>, LoginError>> {
-        Box::pin(async move {
-            Ok(self
-                .grant(credentials, AnonymousFallback::Never)
-                .await?
-                .principal)
-        })
+    ) -> BoxFuture<'a, Result<Grant, LoginError>> {
+        Box::pin(self.grant(credentials, AnonymousFallback::Never))
     }
 
     /// Whether a verified client certificate identifies a user.

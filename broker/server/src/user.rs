@@ -17,7 +17,7 @@ use replicamq_config::comments::{self, Comments};
 use replicamq_config::users::{self, FILE_BYTES_MAX, User};
 use replicamq_config::{self as config, ListedPassword, ListedUser, read_text_with_bom};
 use replicamq_tools::definitions::users::{
-    Memberships, Summary, Users, previous_password_connections,
+    Memberships, Summary, Users, previous_password_connections, previous_password_logins,
 };
 use replicamq_tools::status::{AskError, NodeArgs};
 use replicamq_tools::terminal;
@@ -223,7 +223,8 @@ async fn retire(
         }
     }
     if dry_run {
-        lines.push("Nothing was changed. Logins on the admin port are not listed.".to_owned());
+        lines.extend(previous_password_logins(&node.access()?, name, is_console).await?);
+        lines.push("Nothing was changed.".to_owned());
     } else {
         let outcome = source.edit_hash(name, |old| {
             Ok(old.split_once(' ').with_context(only_one)?.0.to_owned())

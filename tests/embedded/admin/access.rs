@@ -192,6 +192,7 @@ fn changes_and_definitions() -> Vec<Case> {
         ApplyDefinitions ApplyDefinitionsRequest { dry_run: true } => for_admins(IMPOSSIBLE);
         EditDefinition EditDefinitionRequest { kind: "user", name: "mona", delete: true } => for_admins(IMPOSSIBLE);
         RestoreDefinitions RestoreDefinitionsRequest { version: 9_u64 } => for_admins(MISSING);
+        ListPreviousLogins ListPreviousLoginsRequest { user: "mona" } => for_admins(Served);
         // Only another node may make this call.
         FollowDefinitions FollowDefinitionsRequest {} => for_admins(Denied);
     }

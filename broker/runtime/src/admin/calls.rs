@@ -192,6 +192,8 @@ macro_rules! calls {
             ListDefinitions list_definitions own_list_definitions(wire::ListDefinitionsRequest) -> wire::ListDefinitionsResponse
                 [Views, if definitions::calls::is_public(&it.kind) { Monitor } else { Admin }, any(), Master, Slow,
                  denials("view definitions", &*it.kind)]
+            ListPreviousLogins list_previous_logins own_list_previous_logins(wire::ListPreviousLoginsRequest) -> wire::ListPreviousLoginsResponse
+                [Views, Admin, none(), Receiver, Quick, denials("list logins", &*it.user)]
             FollowDefinitions follow_definitions own_follow_definitions(wire::FollowDefinitionsRequest) -> wire::FollowDefinitionsResponse
                 [Views, Admin, any(), Receiver, Slow, denials("fetch", "the definitions")]
             ApplyDefinitions apply_definitions own_apply_definitions(wire::ApplyDefinitionsRequest) -> wire::DefinitionsUpdate

@@ -163,8 +163,7 @@ impl AdminHandle {
         &self,
         request: &ReloadRequest,
     ) -> Result<ReloadResponse, AdminError> {
-        let is_alone = self.config().cluster.is_none() && !self.config().has_standbys();
-        let mut nodes = if request.local || is_alone {
+        let mut nodes = if request.local || self.is_alone() {
             vec![self.reload_here(request.dry_run).await]
         } else {
             self.reload_everywhere(request.dry_run).await
@@ -173,10 +172,20 @@ impl AdminHandle {
         Ok(ReloadResponse { nodes })
     }
 
-    async fn reload_everywhere(&self, dry_run: bool) -> Vec<NodeReload> {
+    /// Whether this broker has neither replicas nor standbys.
+    pub(super) fn is_alone(&self) -> bool {
+        self.config().cluster.is_none() && !self.config().has_standbys()
+    }
+
+    /// The other nodes, with the admin address of each that is present. `None` if this node does not know them.
+    pub(super) async fn known_peers(&self) -> Option<Vec<(String, Option<String>)>> {
         let peers = timeout(LOOP_TIMEOUT, self.on_node(|engine| Ok(engine.peers())));
+        peers.await.ok()?.ok()?
+    }
+
+    async fn reload_everywhere(&self, dry_run: bool) -> Vec<NodeReload> {
         let (mut reachable, mut unreachable) = (Vec::new(), Vec::new());
-        let peers = peers.await.ok().and_then(Result::ok).flatten().unwrap_or_else(|| {
+        let peers = self.known_peers().await.unwrap_or_else(|| {
             let reason =
                 "unknown, because this node has not joined its cluster or cannot reach its store: reload them with --local";
             unreachable.push(failed("other nodes", reason.to_owned()));

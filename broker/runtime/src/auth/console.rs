@@ -5,7 +5,7 @@ use std::sync::Arc;
 use replicamq_core::Principal;
 
 use super::files::Files;
-use super::{Authenticator, Credentials, Fingerprint, LoginError};
+use super::{Authenticator, Credentials, Evidence, Fingerprint, LoginError};
 
 /// A user who has logged in on the admin port.
 pub(crate) enum Operator {
@@ -51,8 +51,11 @@ impl Authenticator {
             .as_ref()
             .filter(|it| it.account(user).is_some())
         else {
-            let principal = self.authenticate(credentials).await?;
-            return Ok(Operator::messaging(principal, &files));
+            let grant = self.authenticate(credentials).await?;
+            if let Evidence::File(used) = grant.evidence {
+                self.operator_logins.note(&files, user, used, *from);
+            }
+            return Ok(Operator::messaging(grant.principal, &files));
         };
         let verify = async {
             let attempt = self.attempt(credentials, console.account(user))?;
@@ -63,6 +66,8 @@ impl Authenticator {
             .inspect_err(|error| self.audit(error, credentials, None))?;
         self.throttle.succeeded(*from, user);
         self.refuse_disabled(user, &[], *from)?;
+        self.operator_logins
+            .note(console, user, identity.fingerprint, *from);
         Ok(Operator::Console(identity.principal))
     }
 

@@ -37,6 +37,15 @@ impl<K: Ord + Clone, V: Clone> Expiring<K, V> {
         self.entries().len()
     }
 
+    /// Every key with its expiry, also if that has passed.
+    pub(super) fn expiries(&self) -> Vec<(K, u64)> {
+        let entries = self.entries();
+        entries
+            .iter()
+            .map(|(key, it)| (key.clone(), it.1))
+            .collect()
+    }
+
     pub(super) fn insert(&self, key: K, value: V, expires_ms: u64) {
         self.update(key, 0, |_| (value, expires_ms));
     }

@@ -51,7 +51,8 @@ impl Fixture {
 
     async fn login(&self, user: &str, password: &str) -> Result<Principal, LoginError> {
         let credentials = credentials(user, password);
-        Ok((*self.authenticator.authenticate(&credentials).await?).clone())
+        let grant = self.authenticator.authenticate(&credentials).await?;
+        Ok((*grant.principal).clone())
     }
 }
 

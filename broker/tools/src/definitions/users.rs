@@ -1,5 +1,6 @@
 //! The calls behind `replicamq user` for a running broker.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::ensure;
@@ -8,13 +9,15 @@ use replicamq_config::{Definitions, ListedPassword, with_disabled_user};
 use replicamq_proto::admin::v1::{
     ConnectionStatus, DefinitionEntry, EditDefinitionRequest, GetDefinitionsRequest,
     ListConnectionsRequest, ListDefinitionsRequest, ListDefinitionsResponse,
+    ListPreviousLoginsRequest,
 };
 use serde::Deserialize;
 use serde_json::json;
 
 use super::update::print_warnings;
-use crate::inspect::{ALL, Client};
+use crate::inspect::{ALL, Client, time};
 use crate::status::{Access, AskError, call};
+use crate::terminal;
 
 const PAGE_ENTRIES: u32 = 1_000;
 
@@ -44,6 +47,37 @@ pub async fn previous_password_connections(
         .connections;
     found.retain(|one| one.user == name && one.uses_previous_password);
     Ok(found)
+}
+
+/// Lines that tell where the user has logged in on an admin port with its previous password.
+pub async fn previous_password_logins(
+    access: &Access,
+    name: &str,
+    is_console: bool,
+) -> Result<Vec<String>, AskError> {
+    let request = ListPreviousLoginsRequest {
+        user: name.to_owned(),
+        is_console,
+        local: false,
+    };
+    let mut found = call(access, request, Client::list_previous_logins).await?;
+    found.logins.sort_by_key(|it| Reverse(it.time_ms));
+    let rows = found.logins.into_iter();
+    let rows = Vec::from_iter(rows.map(|it| vec![it.address, it.node, time(it.time_ms)]));
+    let mut lines = Vec::new();
+    if rows.is_empty() {
+        lines.push("No login on an admin port has used the previous password.".to_owned());
+    } else {
+        lines.push("These logins on admin ports have used the previous password:".to_owned());
+        lines.extend(terminal::table(&["ADDRESS", "NODE", "LAST USED"], &rows));
+    }
+    if !found.unknown_nodes.is_empty() {
+        let nodes = found.unknown_nodes.join(", ");
+        lines.push(format!(
+            "The logins at {nodes} are unknown, for lack of a response."
+        ));
+    }
+    Ok(lines)
 }
 
 /// The users or the console users in a broker's definitions.

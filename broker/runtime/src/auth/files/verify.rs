@@ -34,6 +34,11 @@ impl Files {
         }
     }
 
+    /// The fingerprint of the password that `replicamq user retire` would withdraw.
+    pub(in crate::auth) fn previous_password_of(&self, name: &str) -> Option<Fingerprint> {
+        self.account(name)?.hashes().nth(1).map(fingerprint)
+    }
+
     /// Takes only microseconds.
     pub(in crate::auth) fn verify_generated(
         &self,
