@@ -32,7 +32,7 @@ impl Profile {
         use Mode::{Auto, Client, Individual, Lazy, Transacted};
         let is_queue = matches!(feed, Feed::Queue(_));
         let extra = if is_queue { Client } else { Lazy };
-        let options = Options {
+        let mut options = Options {
             release: random.pick(&[Release::Javax, Release::Jakarta]),
             mode: random.pick(&[Auto, Client, Individual, Transacted, Transacted, extra]),
             prefetch: random.pick(&[1, 6, 20, 1_000]),
@@ -40,6 +40,8 @@ impl Profile {
             is_non_blocking: random.chance(250_000),
             redeliveries_max: None,
         };
+        // No broker can tell what these acknowledgements mean: see "Known defects of the Java client" in the manual.
+        options.is_non_blocking &= (options.release, options.mode) != (Release::Javax, Client);
         let is_automatic = matches!(options.mode, Auto | Lazy);
         Self {
             options,

@@ -183,7 +183,8 @@ impl Broker {
             }
             finished
         } else if acknowledge.disposition == Disposition::Expired {
-            ranges.expire((&claim, acknowledge.delivery), outstanding, now_ms)
+            ranges.ended.expired = Some(acknowledge.delivery);
+            ranges.expire(&claim, outstanding, now_ms)
         } else {
             ranges.give_up(&claim, outstanding, now_ms)
         };

@@ -243,6 +243,10 @@ impl Broker {
                 && let source @ Source::Feed(feed) =
                     self.clients.subscriptions[key].source_of(&entry)
             {
+                let ranges = self.clients.subscriptions[key]
+                    .ranges
+                    .get_or_insert_default();
+                ranges.ended.note_withdrawn(delivery, entry.sequence);
                 entry.uncount();
                 self.give_back(source, key, entry);
                 feeds.insert(feed);

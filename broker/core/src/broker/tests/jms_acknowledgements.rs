@@ -118,6 +118,33 @@ fn an_expired_end_of_a_batch_is_no_old_copy_of_another_message_with_its_id() {
 }
 
 #[test]
+fn a_withdrawn_copy_does_not_remove_another_message_with_its_id() {
+    let (mut harness, _) = prefetched(Limits::default(), 0);
+    for id in ["ID:first", "ID:reused", "ID:reused", "ID:last"] {
+        let id = id.to_owned();
+        harness.send_with(
+            A,
+            Message {
+                id,
+                ..message("q", "x")
+            },
+            |_| {},
+        );
+    }
+    harness.run();
+    let old = harness.delivered();
+    poison(&mut harness, &[&old[0], &old[1], &old[3]]);
+    let again = harness.delivered();
+    acknowledge(&mut harness, &[&again[0]], |_, _| {});
+    for (copy, depth) in [(&old[1], 1), (&old[2], 0)] {
+        acknowledge(&mut harness, &[copy], |_, details| {
+            details.keeps_producer_id = true;
+        });
+        assert_eq!(harness.depth("q"), depth);
+    }
+}
+
+#[test]
 fn a_stale_range_fails_its_transaction_every_time() {
     let (mut harness, old) = prefetched(Limits::default(), 5);
     harness.step(D, Command::Disconnect);

@@ -86,11 +86,8 @@ impl Candidates<'_> {
             if self.has(delivery, id) {
                 return End::Current(delivery);
             }
-            // A producer may have given another message the same id.
-            let ranges = self.subscription.ranges.as_ref();
-            let has_expired = ranges.is_some_and(|it| it.has_expired(delivery));
-            let old_copy = id.filter(|_| accepts_old_copy && !has_expired);
-            let redelivery = old_copy.and_then(|id| self.redelivery_of(id));
+            let old_copy = id.filter(|_| accepts_old_copy);
+            let redelivery = old_copy.and_then(|id| self.redelivery_of(delivery, id));
             redelivery.map_or(End::Unknown, End::OldCopy)
         };
         let last = end(acknowledge.delivery, details.map(|it| &*it.last_id));
@@ -125,16 +122,19 @@ impl Candidates<'_> {
         })
     }
 
-    /// The only redelivery with this id. A consumer of several destinations can get one id from each.
-    fn redelivery_of(&self, id: &str) -> Option<DeliveryId> {
+    /// The only redelivery with the id of the `old` one. A consumer of several destinations can get one id from each.
+    fn redelivery_of(&self, old: DeliveryId, id: &str) -> Option<DeliveryId> {
         let Source::Feed(_) = self.subscription.source else {
             return None;
         };
         let outstanding = self.subscription.outstanding.iter();
         let mut matches = outstanding.filter(|(_, entry)| entry.message.id == id);
         let (delivery, entry) = matches.next()?;
-        let is_certain =
-            matches.next().is_none() && entry.deliveries > 1 && is_id_comparable(&entry.message);
+        let ranges = self.subscription.ranges.as_ref();
+        let is_certain = matches.next().is_none()
+            && entry.deliveries > 1
+            && is_id_comparable(&entry.message)
+            && !ranges.is_some_and(|it| it.ended.is_another(old, entry.sequence));
         is_certain.then_some(*delivery)
     }
 }

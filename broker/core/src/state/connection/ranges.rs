@@ -20,6 +20,7 @@
 //! Deliveries that were counted but not identified stay outstanding without using credit. Later counts
 //! usually identify them. Otherwise they are redelivered, after [`DOUBT_MS`] or beyond [`DOUBTS_MAX`].
 
+mod ended;
 mod refused;
 pub(crate) mod results;
 
@@ -29,6 +30,7 @@ use std::ops::RangeInclusive;
 
 use replicamq_proto::store::v1::Message;
 
+use self::ended::Ended;
 use self::refused::Refused;
 use crate::api::ids::DeliveryId;
 use crate::api::jms::Traits;
@@ -155,7 +157,7 @@ pub(crate) struct Ranges {
     withdrawn_level: Option<usize>,
     /// The least urgent level among the ends of its acknowledgements.
     finished_level: Option<usize>,
-    last_expired: Option<DeliveryId>,
+    pub(crate) ended: Ended,
     pub(crate) refused: Refused,
     /// The broker has refused a send of the consumer's session since its last acknowledgement.
     refused_result: Option<results::Awaited>,
@@ -480,30 +482,30 @@ impl Ranges {
             self.has_gaps = true;
             self.pass(claim.last.position().or(claim.first.named()), 0, now_ms);
             self.doubt.due_ms = Some(now_ms);
+            if let Some((_, last)) = claim.positions()
+                && (self.sorts_by_priority || claim.fitting_range(outstanding).is_none())
+            {
+                // The batch may include urgent deliveries beyond its end, for which a later count must not stand.
+                self.doubt.level = level(&outstanding[&last].message);
+                self.doubt.reach = self.doubt.reach.max(overtakers(last, outstanding).last());
+            }
         }
         meant
     }
 
-    /// The deliveries that the client has discarded as expired. Another of its threads may count the last one too,
-    /// whose number is `delivery`.
+    /// The deliveries that the client has discarded as expired. Another of its threads may count them too.
     pub(crate) fn expire(
         &mut self,
-        (claim, delivery): (&Claim, DeliveryId),
+        claim: &Claim,
         outstanding: &Outstanding,
         now_ms: u64,
     ) -> Vec<DeliveryId> {
         self.doubt.may_overcount = true;
-        self.last_expired = Some(delivery);
         if claim.count == 1 {
             // It is no failed batch, even if the message has already joined a transaction.
             return claim.with_ends(Vec::new());
         }
         self.give_up(claim, outstanding, now_ms)
-    }
-
-    /// Whether this is the delivery that the client has last discarded as expired. It was not redelivered.
-    pub(crate) fn has_expired(&self, delivery: DeliveryId) -> bool {
-        self.last_expired == Some(delivery)
     }
 
     /// The deliveries that are proven finished because all that could have overtaken them has gone otherwise.

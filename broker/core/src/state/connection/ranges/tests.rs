@@ -102,8 +102,9 @@ impl Consumer {
     }
 
     fn expire(&mut self, number: u64) -> Vec<u64> {
-        let claim = (&self.claim(&[number]), DeliveryId(number));
-        let expired = self.ranges.expire(claim, &self.outstanding, 0);
+        let expired = self
+            .ranges
+            .expire(&self.claim(&[number]), &self.outstanding, 0);
         self.remove(&expired)
     }
 
@@ -256,6 +257,13 @@ fn an_urgent_delivery_that_was_counted_ahead_of_its_turn_is_redelivered() {
     let mut consumer = Consumer::new(RECONNECTED, &[4, 9, 9, 4]);
     assert_eq!(consumer.accept(&[2, 3, 1]), [1, 2]);
     assert_eq!(consumer.withdraw(), [3]);
+}
+
+#[test]
+fn an_urgent_delivery_of_a_failed_batch_is_redelivered_with_the_rest() {
+    let mut consumer = Consumer::new(OLD, &[4, 4, 4, 9, 4]);
+    assert_eq!(consumer.give_up(&[1, 4, 2]), [1, 2]);
+    assert_eq!(consumer.withdraw(), [4]);
 }
 
 #[test]
