@@ -12,10 +12,10 @@ use crate::{eventually, soon, start, take};
 /// Leaves out the log, whose thread finishes its last write and prepares a spare segment in the background.
 fn files(folder: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = BTreeMap::new();
-    for entry in fs::read_dir(folder).unwrap() {
-        let path = entry.unwrap().path();
+    for entry in fs::read_dir(folder).expect("the folder exists") {
+        let path = entry.expect("it can be listed").path();
         if path.is_file() {
-            found.insert(path.clone(), fs::read(path).unwrap());
+            found.insert(path.clone(), fs::read(path).expect("the file can be read"));
         } else if !path.ends_with("log") {
             found.extend(files(&path));
         }

@@ -63,7 +63,9 @@ pub async fn previous_password_logins(
     let mut found = call(access, request, Client::list_previous_logins).await?;
     found.logins.sort_by_key(|it| Reverse(it.time_ms));
     let rows = found.logins.into_iter();
-    let rows = Vec::from_iter(rows.map(|it| vec![it.address, it.node, time(it.time_ms)]));
+    let rows: Vec<_> = rows
+        .map(|it| vec![it.address, it.node, time(it.time_ms)])
+        .collect();
     let mut lines = Vec::new();
     if rows.is_empty() {
         lines.push("No login on an admin port has used the previous password.".to_owned());
