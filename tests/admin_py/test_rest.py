@@ -1,6 +1,7 @@
 """REST messaging at /api/message, and the endpoint of amq.js."""
 
 import base64
+import http.client
 import shutil
 import socket
 import subprocess
@@ -251,6 +252,23 @@ def test_permissions_roles_and_owners_apply(guarded, name):
         assert send(guarded, f"queue://{name}", "x", login).status == 403
         assert receive(guarded, f"queue://{name}", login=login).status == 403
     assert receive(guarded, topic, login=False).status == guarded.get("/amq", login=False).status == 401
+
+
+def test_sends_on_one_http_connection_have_their_own_users_rights_and_leave_no_connection(guarded, name):
+    with closing(http.client.HTTPConnection(*guarded.address("admin"), timeout=WAIT_SECONDS)) as kept:
+
+        def post(user):
+            login = {"Authorization": "Basic " + base64.b64encode(f"{user}:secret".encode()).decode()}
+            kept.request("POST", url(f"queue://{name}"), user, login)
+            with kept.getresponse() as response:
+                response.read()
+                return response.status
+
+        assert [post(user) for user in (["worker"] * 4 + ["shop"]) * 3] == ([200] * 4 + [403]) * 3
+        assert [post("worker") for _ in range(4)] == [200] * 4
+        address = "{}:{}".format(*kept.sock.getsockname())
+        until("the idle connection is closed", lambda: address not in guarded.command("connection", "list").stdout)
+    wait_for(guarded, name, QueueSize=16)
 
 
 def test_a_subscription_ends_when_its_user_loses_the_right(tmp_path, name):

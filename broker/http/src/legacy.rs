@@ -14,6 +14,7 @@ mod pages;
 mod poll;
 mod queue_browse;
 mod rest;
+mod senders;
 mod xml;
 
 use axum::routing::{any, get};

@@ -17,6 +17,7 @@ use tokio::time::{Instant, sleep};
 use super::acks::Acks;
 use super::form::Form;
 use super::poll::Client;
+use super::senders::Senders;
 use crate::error::HttpError;
 use crate::guard::Visit;
 
@@ -133,6 +134,7 @@ impl Entry {
 #[derive(Debug, Default)]
 pub(super) struct Clients {
     pub(super) acks: Acks,
+    pub(super) senders: Arc<Senders>,
     entries: Mutex<BTreeMap<Key, Entry>>,
     tasks: Mutex<JoinSet<()>>,
 }
@@ -143,6 +145,10 @@ impl Clients {
         let weak = Arc::downgrade(&clients);
         clients.spawn(replicamq::gateway::supervise(Scope::Admin, move || {
             sweep(Weak::clone(&weak))
+        }));
+        let senders = Arc::clone(&clients.senders);
+        clients.spawn(replicamq::gateway::supervise(Scope::Admin, move || {
+            Arc::clone(&senders).expire()
         }));
         clients
     }

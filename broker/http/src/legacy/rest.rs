@@ -43,9 +43,10 @@ pub(super) async fn handle(
             let body = form.take_body();
             let message = form.message(body, |name| name == "clientId")?;
             let id = message.id().unwrap_or_default().to_owned();
-            let connection = connect(&admin).await?;
+            let sender = clients.senders.take(&admin).await?;
             let destination = form.destination_to_send(&admin).await?;
-            connection.send(&destination, message).await?;
+            sender.connection.send(&destination, message).await?;
+            clients.senders.keep(&admin, sender);
             Ok(([("messageID", id)], "Message sent").into_response())
         }
         Method::GET | Method::DELETE => receive(&admin, &clients, form, identity).await,
