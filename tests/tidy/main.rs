@@ -23,7 +23,7 @@ const MAY_DEPEND: &[(&str, &[&str], &[&str])] = &[
         "store",
         &["log", "quorum", "proto"],
         // Its log's segments have secrets.
-        &["prost", "rand", "rocksdb", "rustix"],
+        &["prost", "rand", "rocksdb", "rustix", "tracing"],
     ),
     (
         "cluster",
