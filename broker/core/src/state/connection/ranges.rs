@@ -147,6 +147,7 @@ pub(crate) enum Order {
 
 /// The acknowledgement history of one consumer.
 #[derive(Debug, Default)]
+#[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
 pub(crate) struct Ranges {
     doubt: Doubt,
     /// Deliveries up to this one may be waiting for a local redelivery.
@@ -155,6 +156,8 @@ pub(crate) struct Ranges {
     shuffled_to: Option<DeliveryId>,
     /// The least urgent level among the withdrawn deliveries that the client may still hold and count.
     withdrawn_level: Option<usize>,
+    /// Deliveries were withdrawn whose place in the client's order is unknown, so any later batch can count their copies.
+    has_stray_copies: bool,
     /// The least urgent level among the ends of its acknowledgements.
     finished_level: Option<usize>,
     pub(crate) ended: Ended,
@@ -315,6 +318,7 @@ impl Ranges {
     ) -> Option<Vec<DeliveryId>> {
         let may_overcount = self.doubt.may_overcount
             || self.withdrawn_level.is_some()
+            || self.has_stray_copies
             || claim.consumer.has_reconnected;
         if may_overcount {
             return None;
@@ -554,6 +558,9 @@ impl Ranges {
         let levels = held.chain(ahead.clone()).map(|it| level(&it.1.message));
         let (held_level, withdrawn) = (levels.max(), keys(passed.chain(ahead)));
         self.withdrawn_level = self.withdrawn_level.max(held_level);
+        self.has_stray_copies |= withdrawn
+            .last()
+            .is_some_and(|last| self.shuffled_to.is_some() || Some(*last) > doubt.passed);
         self.doubt.may_overcount = true;
         withdrawn
     }

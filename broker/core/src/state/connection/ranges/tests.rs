@@ -267,6 +267,15 @@ fn an_urgent_delivery_of_a_failed_batch_is_redelivered_with_the_rest() {
 }
 
 #[test]
+fn a_withdrawn_urgent_copy_of_a_client_that_does_not_sort_stands_for_no_later_delivery() {
+    let mut consumer = Consumer::new(CURRENT, &[4, 4, 4, 4, 4, 9, 4, 4]);
+    consumer.give_up(&[1, 77, 2]);
+    assert_eq!(consumer.withdraw(), [6]);
+    assert_eq!(consumer.accept(&[3, 4]), [3, 4]);
+    assert_eq!(consumer.accept(&[5, 6, 7]), [5, 7]);
+}
+
+#[test]
 fn an_expiry_inside_a_transaction_does_not_take_a_refused_batch_along() {
     let mut consumer = Consumer::new(CURRENT, &[4, 4]);
     let refused = &mut consumer.ranges.refused;
