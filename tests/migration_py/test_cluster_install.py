@@ -236,10 +236,19 @@ def test_the_cluster_is_secured_and_its_commands_work_without_any_one_node(clust
         if not stranger.recv(1):
             raise ConnectionResetError
 
+    if cluster.settled()["master"] != "broker-1":
+        cluster.run("replicamq cluster transfer broker-1")
+    # The kernel accepts connections for a frozen process, but their TLS handshakes never end.
+    cluster.signal("mq1.test", "STOP")
+    assert json.loads(cluster.run("replicamq status --json --node https://mq2.test:8161"))["node"] == "broker-2"
+    assert "mq1.test:8161" in cluster.run("! timeout 30 replicamq status --node https://mq1.test:8161")
     for signal in ("STOP", "KILL"):
         cluster.signal("mq1.test", signal)
         cluster.run("replicamq check ready --wait 2m")
-        until("there is another master", lambda: '"master":"broker-1"' not in cluster.run("replicamq status --json"))
+        until(
+            "there is another master",
+            lambda: json.loads(cluster.run("replicamq status --json"))["master"] in ("broker-2", "broker-3"),
+        )
         assert "orders" in cluster.run("replicamq queue list")
     assert "broker-3" in cluster.run("replicamq cluster nodes")
     assert "first" in cluster.run("replicamq receive /queue/orders --count 1").splitlines()

@@ -16,7 +16,8 @@ use super::dispatch::Call;
 use super::grpc::{CALLER, TOKEN};
 use super::{AdminError, AdminHandle, Role, budget, tls};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// For the TCP connection, and again for the TLS handshake, which tonic's `connect_timeout` does not cover.
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The largest answer: tens of thousands of destinations.
 const ANSWER_BYTES_MAX: usize = 64 << 20;

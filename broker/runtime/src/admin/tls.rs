@@ -17,6 +17,7 @@ use tokio_rustls::server::TlsStream;
 use tonic::transport::{ClientTlsConfig, Endpoint};
 
 use super::containment::ContainingExecutor;
+use super::forward::CONNECT_TIMEOUT;
 
 const USE_HTTPS: &str = "This port uses TLS: use https:// instead of http://.\n";
 
@@ -80,7 +81,8 @@ impl PeerTrust {
         let roots = self.roots.get_or_try_init(load).await?.get().await;
         let config = ClientTlsConfig::new()
             .trust_anchors(roots.roots)
-            .domain_name(at.host);
+            .domain_name(at.host)
+            .timeout(CONNECT_TIMEOUT);
         let endpoint = Endpoint::from_shared(address.to_owned())?.tls_config(config)?;
         Ok(endpoint.executor(ContainingExecutor))
     }

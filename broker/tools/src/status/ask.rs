@@ -208,7 +208,9 @@ fn endpoint(access: &Access) -> Result<Endpoint, AskError> {
     })?;
     let config = ClientTlsConfig::new()
         .trust_anchors(roots.roots)
-        .domain_name(&access.address.host);
+        .domain_name(&access.address.host)
+        // `connect_timeout` does not cover the handshake.
+        .timeout(QUERY_TIMEOUT);
     endpoint
         .tls_config(config)
         .map_err(|error| unreachable(access, &error))
