@@ -157,6 +157,18 @@ def test_proxying_writing_jsonp_and_other_domains_are_refused(broker, jolokia):
     assert broker.get("/api/jolokia/version", login=False).status == 401
 
 
+def test_json_that_nests_documents_in_strings_does_not_stop_the_broker(start_broker):
+    """serde_json parses the string under this key as another document, which must count toward its limit of depth."""
+    document = "0"
+    for _ in range(300):
+        escaped = ("[" * 125 + document + "]" * 125).translate({ord("\\"): r"\u005c", ord('"'): r"\u0022"})
+        document = '{"$serde_json::private::RawValue":"' + escaped + '"}'
+    broker = start_broker()
+    response = broker.request("POST", "/api/jolokia/", document.encode(), headers={"Content-Type": "application/json"})
+    assert response.json()["status"] == 400
+    assert value_of(Jolokia(broker).get("list", "maxDepth=1")) == {DOMAIN: 1}
+
+
 def test_a_message_id_cannot_widen_its_selector(jolokia, stomp, name):
     stomp.send(name, "kept")
     for hostile in ("x' OR 'a' = 'a", "", None):
