@@ -6,6 +6,7 @@ mod definitions;
 mod disk;
 mod format;
 mod handover;
+mod patience;
 mod reconfigure;
 mod recount;
 mod restore;
@@ -21,6 +22,7 @@ use replicamq_core::{BootError, Broker, Command, ConnectionId, LoadRequest};
 use replicamq_quorum::{Epoch, Message, NodeId, Quorum, Recovered, Role, Sequence, TransferError};
 
 pub use self::handover::{DRAIN_MS, Drained};
+use self::patience::Patience;
 pub use self::site::SITE_READER;
 use self::site::{Drain, SiteHost};
 use crate::boot::{Boot, Step};
@@ -31,13 +33,6 @@ const TOKEN_BITS: u32 = 40;
 
 /// A batch of this size is not let grow any further.
 const BATCH_BYTES_MAX: usize = 1 << 20;
-
-/// Acknowledgements that nobody waits for are stored at the latest when so much
-/// time has passed since the last batch…
-const PATIENCE_MS: u64 = 5;
-
-/// …or when they are so many bytes.
-const PATIENT_BYTES_MAX: usize = 16 << 10;
 
 /// So much is not kept back until what was before it is committed: the disks can use the time.
 const GATHERED_BYTES_MAX: usize = 64 << 10;
@@ -72,6 +67,7 @@ struct Open {
     broker: Broker,
     /// When a batch was last taken.
     sealed_ms: u64,
+    patience: Patience,
     /// What came while the lease was not held: nothing is answered or
     /// dispatched before it is held again. Few commands are among it: none are
     /// taken from their queue while [`Node::accepts_commands`] says no.
@@ -238,8 +234,7 @@ impl Node {
         if leaving {
             return;
         }
-        let young = now.monotonic_ms < open.sealed_ms + PATIENCE_MS;
-        if young && !open.broker.is_urgent() && open.broker.batch_bytes() < PATIENT_BYTES_MAX {
+        if now.monotonic_ms < open.patience.until_ms(&open.broker) {
             return;
         }
         let gathers_until_ms = self.gathers_until_ms();
@@ -297,13 +292,8 @@ impl Node {
         if !open.broker.has_batch() || self.quorum.is_leaving() || open.drain.is_some() {
             return None;
         }
-        let patience_ms = if open.broker.is_urgent() {
-            0
-        } else {
-            PATIENCE_MS
-        };
-        let due_ms =
-            (open.sealed_ms + patience_ms).max(self.gathers_until_ms().unwrap_or_default());
+        let patient_ms = open.patience.until_ms(&open.broker).max(open.sealed_ms);
+        let due_ms = patient_ms.max(self.gathers_until_ms().unwrap_or_default());
         (due_ms < u64::MAX).then_some(due_ms)
     }
 
@@ -346,6 +336,7 @@ impl Node {
             return;
         }
         open.sealed_ms = now.monotonic_ms;
+        open.patience.note_proposal(now.monotonic_ms);
         let Some(batch) = open.broker.take_batch() else {
             return;
         };
@@ -396,6 +387,7 @@ impl Node {
             if let replicamq_quorum::Effect::Committed { sequence } = &effect
                 && let Service::Open(open) = &mut self.service
             {
+                open.patience.note_commit(now.monotonic_ms);
                 open.deferred.push_back(Deferred::Committed(*sequence));
             }
             self.observe_log(&effect);
@@ -478,6 +470,7 @@ impl Node {
                 self.service = Service::Open(Box::new(Open {
                     broker,
                     sealed_ms: 0,
+                    patience: Patience::default(),
                     deferred: VecDeque::new(),
                     drain: None,
                     reads: VecDeque::new(),
@@ -526,6 +519,7 @@ impl Node {
         let Service::Open(open) = &mut self.service else {
             return;
         };
+        open.patience.note_command(&command, now.monotonic_ms);
         if held {
             let out = &mut self.broker_effects;
             open.broker.step(connection, command, now.unix_ms, out);

@@ -152,7 +152,9 @@ impl Broker {
             encoder.insert(&chunk_key(id, index), chunk);
         }
         encoder.bodies.grow(id, chunk.len() as u64, batch);
-        self.outbox.urge();
+        if is_last {
+            self.outbox.urge();
+        }
     }
 
     pub(super) fn finish_body(&mut self, mut survey: Survey, message: &mut Message) {

@@ -1,8 +1,8 @@
 //! A node that stands alone, with a disk that answers when a test says so.
 
 use replicamq_core::{
-    Acknowledge, Command, ConnectionId, Delivery, Disposition, Peer, Receipt, Send, Subscribe,
-    SubscriptionId,
+    Acknowledge, BodyStep, CHUNK_BYTES, Command, ConnectionId, Delivery, Disposition, Encoding,
+    Peer, Receipt, Send, Subscribe, SubscriptionId,
 };
 use replicamq_proto::store::v1::Message;
 use replicamq_quorum::{
@@ -10,6 +10,7 @@ use replicamq_quorum::{
     Position, SyncMode,
 };
 
+use super::super::patience::{PATIENCE_MS, UPLOAD_MS};
 use super::super::*;
 
 const CLIENT: ConnectionId = ConnectionId(1);
@@ -199,6 +200,46 @@ fn what_nobody_waits_for_is_stored_soon_although_nothing_happens() {
     alone.pass(PATIENCE_MS - 1);
     assert!(alone.appends());
     assert_eq!(alone.node.seal_due_ms(), None);
+}
+
+#[test]
+fn an_acknowledgement_waits_for_the_next_send_after_a_slow_commit() {
+    for commit_ms in [PATIENCE_MS, 10 * PATIENCE_MS] {
+        let mut alone = Alone::serving();
+        alone.send();
+        alone.pass(0);
+        alone.pass(commit_ms);
+        alone.answer_all();
+        alone.acknowledge();
+        alone.pass(PATIENCE_MS - 1);
+        assert!(!alone.appends(), "after a commit of {commit_ms} ms");
+        alone.pass(1);
+        assert!(alone.appends());
+    }
+}
+
+#[test]
+fn the_start_of_an_upload_waits_briefly_and_delays_no_send() {
+    let uploading = || {
+        let mut alone = Alone::serving();
+        alone.pass(100);
+        alone.command(Command::Body(BodyStep::Begin(Encoding::Plain)));
+        alone.pass(0);
+        alone.command(Command::Body(BodyStep::Append(vec![0; CHUNK_BYTES].into())));
+        alone.pass(UPLOAD_MS - 1);
+        assert!(!alone.appends());
+        alone
+    };
+
+    let mut alone = uploading();
+    assert_eq!(alone.node.seal_due_ms(), Some(alone.now.monotonic_ms + 1));
+    alone.pass(1);
+    assert!(alone.appends());
+
+    let mut alone = uploading();
+    alone.send();
+    alone.pass(0);
+    assert!(alone.appends());
 }
 
 #[test]
