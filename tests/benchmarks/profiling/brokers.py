@@ -27,13 +27,15 @@ def connectors(ports: Ports) -> str:
 
 
 @contextmanager
-def standalone(binary: Path, ports: Ports, settings: str = "", wrapper: Sequence[str] = ()) -> Iterator[int]:
+def standalone(
+    binary: Path, ports: Ports, settings: str = "", wrapper: Sequence[str] = (), admin_port: int | None = None
+) -> Iterator[int]:
     """Yields the process id once every port listens. `settings` is TOML, and `wrapper` must exec the broker."""
     with tempfile.TemporaryDirectory() as folder:
         configuration, log = Path(folder, "broker.toml"), Path(folder, "broker.log")
         configuration.write_text(connectors(ports) + settings)
         command = [*wrapper, str(binary.resolve()), "serve", "--directory", f"{folder}/data"]
-        command += ["--admin", f"127.0.0.1:{free_ports(1)[0]}", "--config", str(configuration)]
+        command += ["--admin", f"127.0.0.1:{admin_port or free_ports(1)[0]}", "--config", str(configuration)]
         with log.open("w") as output:
             process = subprocess.Popen(command, env=clean_environment(), stderr=output)
         try:
