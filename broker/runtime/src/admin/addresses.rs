@@ -19,12 +19,23 @@ impl AdminHandle {
         identity::identity(self.config()).connectors
     }
 
+    /// Whether this broker has neither replicas nor standbys.
+    pub(super) fn is_alone(&self) -> bool {
+        self.config().cluster.is_none() && !self.config().has_standbys()
+    }
+
+    /// The other nodes, with the admin address of each that is present. `None` if this node does not know them in time.
+    pub(super) async fn known_peers(
+        &self,
+        limit: Duration,
+    ) -> Option<Vec<(String, Option<String>)>> {
+        let peers = self.on_node(|engine| Ok(engine.peers()));
+        tokio::time::timeout(limit, peers).await.ok()?.ok()?
+    }
+
     /// The name of each other node that is present, with the URL of its admin port.
     pub async fn peer_urls(&self) -> Vec<(String, String)> {
-        let peers = self.on_node(|engine| Ok(engine.peers()));
-        let Ok(Ok(Some(peers))) = tokio::time::timeout(PEERS_TIMEOUT, peers).await else {
-            return Vec::new();
-        };
+        let peers = self.known_peers(PEERS_TIMEOUT).await.unwrap_or_default();
         let urls = peers.into_iter().filter_map(|(node, address)| {
             let address = address.filter(|address| !address.is_empty())?;
             let scheme = if address.starts_with("https://") {

@@ -7,6 +7,7 @@ use replicamq_proto::admin::v1::{
 
 use super::calls::rpc;
 use super::forward::forward;
+use super::reload::LOOP_TIMEOUT;
 use super::{AdminError, AdminHandle};
 
 impl AdminHandle {
@@ -28,7 +29,7 @@ impl AdminHandle {
         if request.local || self.is_alone() {
             return Ok(all);
         }
-        let peers = self.known_peers().await.unwrap_or_else(|| {
+        let peers = self.known_peers(LOOP_TIMEOUT).await.unwrap_or_else(|| {
             all.unknown_nodes.push("the other nodes".to_owned());
             Vec::new()
         });

@@ -24,7 +24,7 @@ use crate::auth::Sources;
 use crate::config::{self, ConfigSource};
 
 /// How long a node's loop has for an answer.
-const LOOP_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const LOOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How often a cluster node checks whether its user files have changed.
 const DIGEST_INTERVAL: Duration = Duration::from_secs(1);
@@ -172,20 +172,9 @@ impl AdminHandle {
         Ok(ReloadResponse { nodes })
     }
 
-    /// Whether this broker has neither replicas nor standbys.
-    pub(super) fn is_alone(&self) -> bool {
-        self.config().cluster.is_none() && !self.config().has_standbys()
-    }
-
-    /// The other nodes, with the admin address of each that is present. `None` if this node does not know them.
-    pub(super) async fn known_peers(&self) -> Option<Vec<(String, Option<String>)>> {
-        let peers = timeout(LOOP_TIMEOUT, self.on_node(|engine| Ok(engine.peers())));
-        peers.await.ok()?.ok()?
-    }
-
     async fn reload_everywhere(&self, dry_run: bool) -> Vec<NodeReload> {
         let (mut reachable, mut unreachable) = (Vec::new(), Vec::new());
-        let peers = self.known_peers().await.unwrap_or_else(|| {
+        let peers = self.known_peers(LOOP_TIMEOUT).await.unwrap_or_else(|| {
             let reason =
                 "unknown, because this node has not joined its cluster or cannot reach its store: reload them with --local";
             unreachable.push(failed("other nodes", reason.to_owned()));

@@ -25,10 +25,6 @@ impl Clients {
         subscription.mode == AcknowledgeMode::Auto || subscription.stream.is_some()
     }
 
-    fn head_of(&self, consumer: Key<Subscription>) -> Key<Subscription> {
-        self.subscriptions[consumer].head().unwrap_or(consumer)
-    }
-
     /// Whether the next message of a consumer's last group waits for the consumer's next acknowledgement, after which
     /// any consumer may get it.
     fn will_free_group(&self, feed: &Feed, consumer: Key<Subscription>) -> bool {

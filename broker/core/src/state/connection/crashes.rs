@@ -245,7 +245,7 @@ impl Clients {
         to: Key<Subscription>,
         now_ms: u64,
     ) {
-        let consumer = self.subscriptions[to].head().unwrap_or(to);
+        let consumer = self.head_of(to);
         let subscription = &mut self.subscriptions[consumer];
         // MQTT requires that a resumed session gets all its unacknowledged messages again.
         if let Some(duration_ms) = self.crashes.isolation_ms(feed, sequence)

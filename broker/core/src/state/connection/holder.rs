@@ -19,6 +19,11 @@ pub(crate) struct Holder {
 }
 
 impl Clients {
+    /// The subscription that holds a consumer's credit and deliveries. A consumer of several destinations has one for all.
+    pub(crate) fn head_of(&self, consumer: Key<Subscription>) -> Key<Subscription> {
+        self.subscriptions[consumer].head().unwrap_or(consumer)
+    }
+
     /// The holders of some messages of a feed, by sequence. It looks at each unacknowledged delivery at most once, and
     /// the memory limit of deliveries bounds their number.
     pub(crate) fn holders(
@@ -28,7 +33,7 @@ impl Clients {
         sequences: &BTreeSet<u64>,
     ) -> BTreeMap<u64, Holder> {
         let outstanding = feed.consumers.iter().flat_map(|member| {
-            let consumer = self.subscriptions[*member].head().unwrap_or(*member);
+            let consumer = self.head_of(*member);
             let subscription = &self.subscriptions[consumer];
             let all = subscription.outstanding.iter();
             all.map(move |(delivery, entry)| {

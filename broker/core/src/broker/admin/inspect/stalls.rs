@@ -263,8 +263,7 @@ impl Broker {
 
     /// The subscription whose credit a consumer uses, which its client knows.
     pub(super) fn head(&self, key: Key<Subscription>) -> &Subscription {
-        let subscriptions = &self.clients.subscriptions;
-        &subscriptions[subscriptions[key].head().unwrap_or(key)]
+        &self.clients.subscriptions[self.clients.head_of(key)]
     }
 
     pub(super) fn named_consumer(&self, key: Key<Subscription>, target: Target) -> ConsumerStatus {
