@@ -1,16 +1,19 @@
 //! Decides when another broker's lease has expired, also if the database's clock jumps.
 
 use super::lock::LockRow;
+use super::registry::LIFETIME;
 
 /// What a waiting broker has seen of a lease. Its times are by the local monotonic clock.
 #[derive(Debug)]
 pub(super) struct Expiry {
-    /// A holder that changes nothing for so long has lost the lease.
+    /// A holder that changes nothing for so long has lost the lease, unless its own lease is longer.
     silence_ms_max: u64,
     /// The epoch and the end of the lease, by the database's clock.
     lease: Option<(u64, u64)>,
     /// The end of the holder's entry in the list of brokers, which it also renews during a long transaction.
     entry_ends_ms: u64,
+    /// What the lease had left when the holder last renewed its entry. A later jump of the clock does not change it.
+    left_at_entry_ms: Option<u64>,
     unchanged_since_ms: Option<u64>,
     /// The latest end that any reading of this lease has shown.
     held_until_ms: u64,
@@ -34,6 +37,7 @@ impl Expiry {
             silence_ms_max,
             lease: None,
             entry_ends_ms: 0,
+            left_at_entry_ms: None,
             unchanged_since_ms: None,
             held_until_ms: 0,
         }
@@ -64,10 +68,16 @@ impl Expiry {
         if before != Some(lease) || entry_before != entry_ends_ms {
             self.unchanged_since_ms = None;
         }
+        let known_ms = self.left_at_entry_ms.filter(|_| before == Some(lease));
+        let left_ms = entry_ends_ms
+            .checked_sub(crate::milliseconds(LIFETIME))
+            .map(|renewed_ms| row.ends_ms.saturating_sub(renewed_ms));
+        self.left_at_entry_ms = known_ms.into_iter().chain(left_ms).min();
+        let silence_ms_max = self.silence_ms_max.max(self.left_at_entry_ms.unwrap_or(0));
         let since_ms = *self.unchanged_since_ms.get_or_insert(ended_ms);
         if began_ms >= self.held_until_ms {
             Lease::Free
-        } else if began_ms >= since_ms + self.silence_ms_max {
+        } else if began_ms >= since_ms + silence_ms_max {
             Lease::Abandoned
         } else if before.is_some_and(|before| before != lease) {
             Lease::Renewed
@@ -106,10 +116,25 @@ mod tests {
     #[test]
     fn a_clock_that_goes_back_does_not_prolong_the_lease_of_a_stopped_holder() {
         let at = |now_ms, entry_ends_ms| [now_ms, now_ms, 600_000, entry_ends_ms];
-        assert_eq!(
-            states(&[at(0, 1), at(3_000, 2), at(5_999, 2), at(6_000, 2)]),
-            [Lease::Held, Lease::Held, Lease::Held, Lease::Abandoned]
-        );
+        // The last renewal of the entry came before or after the jump.
+        for last_ms in [602_000, 6_000] {
+            let silent = [3_000, 5_999, 6_000].map(|now_ms| at(now_ms, last_ms));
+            assert_eq!(
+                states(&[&[at(0, 601_500)], &silent[..]].concat()),
+                [Lease::Held, Lease::Held, Lease::Held, Lease::Abandoned]
+            );
+        }
+    }
+
+    #[test]
+    fn the_longer_lease_of_a_silent_holder_lasts_for_its_own_length() {
+        let states_at = |offset_ms: u64| {
+            let readings = [(0, 703_000), (4_000, 0), (29_999, 0), (34_000, 0)];
+            states(&readings.map(|(now_ms, entry)| [now_ms, offset_ms + now_ms, 730_000, entry]))
+        };
+        let held = [Lease::Held; 3];
+        assert_eq!(states_at(700_000), [&held[..], &[Lease::Free]].concat());
+        assert_eq!(states_at(0), [&held[..], &[Lease::Abandoned]].concat());
     }
 
     #[test]
