@@ -17,10 +17,10 @@ from support.services.nginx import run_nginx
 @pytest.mark.long
 @pytest.mark.timing
 @pytest.mark.parametrize(("host", "seconds_max"), [("proxy", 45), ("broker-1", 400)])
-def test_the_client_leaves_a_silent_master(http_client, tmp_path, monkeypatch, host, seconds_max):
-    def confirms_more():
+def test_the_client_leaves_a_silent_master(http_client, tmp_path, host, seconds_max):
+    def confirms_more(seconds=nodes.WAIT_SECONDS):
         before = int(java.run("confirmed"))
-        nodes.until("more sends are confirmed", lambda: int(java.run("confirmed")) > before + 30)
+        nodes.until("more sends are confirmed", lambda: int(java.run("confirmed")) > before + 30, seconds)
 
     def local(text):
         return re.sub(r"(broker-\d):8080|(?<=//)proxy|(?<=listen )80", lambda it: f"127.0.0.1:{ports[it[1]]}", text)
@@ -38,6 +38,5 @@ def test_the_client_leaves_a_silent_master(http_client, tmp_path, monkeypatch, h
         confirms_more()
         with dropped_packets(other_ports=[ports[master]]):
             cluster.kill_master()
-            monkeypatch.setattr(nodes, "WAIT_SECONDS", seconds_max)
-            confirms_more()
+            confirms_more(seconds_max)
             assert java.run("finishLedger") == "0"

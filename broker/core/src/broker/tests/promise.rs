@@ -110,11 +110,12 @@ proptest! {
         pass(&mut harness, 1_000);
         let kept = harness.broker.restorable_of(OPERATION).restorable;
         // Messages that nobody had sent yet may take the space, and the promise says so.
-        let has_free_space = case.runs.iter().map(|(count, bytes)| count * (bytes + 400)).sum::<usize>() < 350_000;
-        if case.late == 0 || has_free_space {
+        let bytes = case.runs.iter().map(|(count, bytes)| count * (bytes + 400)).sum::<usize>();
+        if case.late == 0 || bytes < 350_000 {
             prop_assert!(kept >= plan.restorable, "{kept} kept of {plan:?}");
         }
-        if has_free_space && case.history_bytes_max.is_none() {
+        // One queue may use three quarters of the store. Beyond that, its producer is blocked.
+        if (bytes as u64) < STORE_BYTES * 3 / 4 && case.history_bytes_max.is_none() {
             prop_assert_eq!(plan.restorable, plan.messages);
         }
     }
