@@ -2,8 +2,8 @@
 //!
 //! The acknowledgement has a first message, a last one and a count, in the order in which the application got
 //! them. That order can differ from the broker's: a client may hand over urgent messages first, redeliver
-//! locally, discard an expired message on arrival, or drop one at which a listener threw. After a reconnection, the
-//! count can also include stale copies: those that were waiting in the client for a local redelivery.
+//! locally, discard an expired message on arrival, or drop one at which a listener threw. The count can also
+//! include stale copies: those that the client still held when it reconnected, or when the broker withdrew them.
 //!
 //! | Acknowledgement | Removed |
 //! |---|---|
@@ -11,7 +11,7 @@
 //! | In a transaction, and the count fits the range | The range |
 //! | Any other in a transaction | Nothing: it is refused |
 //! | An end is not a current delivery | The other end |
-//! | The counts cover all that the client can have taken, and it has not reconnected | All of that |
+//! | The counts cover all that the client can have taken, and it has never had stale copies | All of that |
 //! | The count fits the range | Those that nothing can have overtaken |
 //! | The same, under `trust_delivery_order` | The range: priorities are ignored |
 //! | From a client that is known to sort by priority | Those that it must have taken before the last |
@@ -147,7 +147,6 @@ pub(crate) enum Order {
 
 /// The acknowledgement history of one consumer.
 #[derive(Debug, Default)]
-#[expect(clippy::struct_excessive_bools, reason = "each is an independent fact")]
 pub(crate) struct Ranges {
     doubt: Doubt,
     /// Deliveries up to this one may be waiting for a local redelivery.
@@ -156,9 +155,10 @@ pub(crate) struct Ranges {
     shuffled_to: Option<DeliveryId>,
     /// The least urgent level among the withdrawn deliveries that the client may still hold and count.
     withdrawn_level: Option<usize>,
-    /// Deliveries were withdrawn whose place in the client's order is unknown, so any later batch can count their copies.
-    has_stray_copies: bool,
-    /// The least urgent level among the ends of its acknowledgements.
+    /// The last delivery that was withdrawn. The client may still hold such copies and count them in a later batch,
+    /// and the total then stays too high after they are gone.
+    withdrawn_to: Option<DeliveryId>,
+    /// The least urgent level among those ends of its acknowledgements that were delivered after every stale copy.
     finished_level: Option<usize>,
     pub(crate) ended: Ended,
     pub(crate) refused: Refused,
@@ -231,8 +231,13 @@ impl Ranges {
         self.sorts_by_priority |= first > last
             && level(&outstanding[&first].message) < last_level
             && self.delayed_to.is_none();
-        let ends_level = last_level.max(level(&outstanding[&first].message));
-        self.finished_level = self.finished_level.max(Some(ends_level));
+        let newer_ends = [first, last]
+            .into_iter()
+            .filter(|end| Some(*end) > self.withdrawn_to);
+        let ends_level = newer_ends
+            .map(|end| level(&outstanding[&end].message))
+            .max();
+        self.finished_level = self.finished_level.max(ends_level);
         let may_count_stale = self.may_have_stale_copies(claim, outstanding);
         self.doubt.stale_due_ms = may_count_stale.then_some(now_ms + DOUBT_MS);
 
@@ -316,11 +321,7 @@ impl Ranges {
         outstanding: &Outstanding,
         now_ms: u64,
     ) -> Option<Vec<DeliveryId>> {
-        let may_overcount = self.doubt.may_overcount
-            || self.withdrawn_level.is_some()
-            || self.has_stray_copies
-            || claim.consumer.has_reconnected;
-        if may_overcount {
+        if self.doubt.may_overcount || self.has_had_stale_copies(claim) {
             return None;
         }
         let total = self.doubt.counted + claim.count;
@@ -336,14 +337,21 @@ impl Ranges {
         (possible.len() == total).then_some(possible)
     }
 
+    /// Whether the client may ever have held copies of deliveries that are no longer outstanding.
+    fn has_had_stale_copies(&self, claim: &Claim) -> bool {
+        claim.consumer.has_reconnected || self.withdrawn_to.is_some()
+    }
+
     /// Whether a client that sorts by priority may have taken a stale copy between the ends of a batch. A stale copy
     /// precedes the deliveries of its priority, so it is gone when one of those, or a less urgent one, is finished.
     fn may_have_stale_copies(&self, claim: &Claim, outstanding: &Outstanding) -> bool {
         let is_unfinished = |entry: &Entry| Some(level(&entry.message)) > self.finished_level;
-        claim.consumer.has_reconnected
+        self.has_had_stale_copies(claim)
             && !claim.consumer.may_skip
             && !self.ignores_priorities()
-            && (self.sorts_by_priority || outstanding.values().any(is_unfinished))
+            && (self.sorts_by_priority
+                || self.shuffled_to.is_some()
+                || outstanding.values().any(is_unfinished))
     }
 
     /// Whether priority is known to be the only reason for the client's order.
@@ -533,8 +541,13 @@ impl Ranges {
         if self.is_transacted {
             return;
         }
-        if self.is_in_order(claim, outstanding) {
-            self.delayed_to = self.delayed_to.max(claim.last.position());
+        if let Some(last) = claim.last.position()
+            && self.is_in_order(claim, outstanding)
+        {
+            // A client that sorts may have counted urgent deliveries beyond the end in place of earlier ones.
+            let urgent = overtakers(last, outstanding).last();
+            let urgent = urgent.filter(|_| claim.count > 2 && !self.ignores_priorities());
+            self.delayed_to = self.delayed_to.max(urgent.or(Some(last)));
         } else {
             self.delayed_to = self.delayed_to.max(outstanding.keys().next_back().copied());
             self.shuffled_to = self.delayed_to;
@@ -558,9 +571,10 @@ impl Ranges {
         let levels = held.chain(ahead.clone()).map(|it| level(&it.1.message));
         let (held_level, withdrawn) = (levels.max(), keys(passed.chain(ahead)));
         self.withdrawn_level = self.withdrawn_level.max(held_level);
-        self.has_stray_copies |= withdrawn
-            .last()
-            .is_some_and(|last| self.shuffled_to.is_some() || Some(*last) > doubt.passed);
+        if let Some(last) = withdrawn.last() {
+            self.withdrawn_to = self.withdrawn_to.max(Some(*last));
+            self.finished_level = None;
+        }
         self.doubt.may_overcount = true;
         withdrawn
     }

@@ -1,10 +1,9 @@
-//! The table of cases, and a model of the Java client's orders.
+//! The table of cases.
 
-use std::collections::{BTreeSet, VecDeque};
+mod model;
+
 use std::sync::Arc;
 
-use proptest::prelude::*;
-use proptest::test_runner::RngSeed;
 use replicamq_proto::store::v1::Message;
 
 use super::*;
@@ -276,6 +275,38 @@ fn a_withdrawn_urgent_copy_of_a_client_that_does_not_sort_stands_for_no_later_de
 }
 
 #[test]
+fn a_withdrawn_copy_that_the_client_redelivers_itself_stands_for_no_later_delivery() {
+    let mut consumer = Consumer::new(CURRENT, &[4; 3]);
+    let claim = consumer.claim(&[2]);
+    let outstanding = &consumer.outstanding;
+    consumer.ranges.note_local_redelivery(&claim, outstanding);
+    consumer.give_up(&[1, 77, 78, 3]);
+    assert_eq!(consumer.withdraw(), [2]);
+    let [a, b, c, d, _] = [4; 5].map(|priority| consumer.deliver(priority));
+    assert_eq!(consumer.accept(&[a, b]), [a, b]);
+    assert_eq!(consumer.accept(&[c, 2, d]), [c, d]);
+}
+
+#[test]
+fn a_withdrawn_copy_that_a_sorting_client_has_counted_stands_for_no_later_delivery() {
+    for is_known_to_sort in [false, true] {
+        let mut consumer = Consumer::new(CURRENT, &[4, 0, 9, 4]);
+        consumer.ranges.sorts_by_priority = is_known_to_sort;
+        consumer.give_up(&[3, 1, 4]);
+        assert_eq!(consumer.withdraw(), [1, 2]);
+        let [a, b] = [4, 4].map(|priority| consumer.deliver(priority));
+        assert_eq!(consumer.accept(&[a, b]), [a, b]);
+        let [a, b] = [4, 0].map(|priority| consumer.deliver(priority));
+        consumer.deliver(0);
+        let untaken = consumer.deliver(0);
+        let mut removed = consumer.accept(&[a, 2, b]);
+        let [c, d] = [9, 9].map(|priority| consumer.deliver(priority));
+        removed.extend(consumer.accept(&[c, d, b + 1]));
+        assert!(!removed.contains(&untaken), "{removed:?}");
+    }
+}
+
+#[test]
 fn an_expiry_inside_a_transaction_does_not_take_a_refused_batch_along() {
     let mut consumer = Consumer::new(CURRENT, &[4, 4]);
     let refused = &mut consumer.ranges.refused;
@@ -290,138 +321,4 @@ fn counts_are_trusted_again_once_a_reconnected_client_has_taken_the_lowest_prior
     assert_eq!(consumer.accept(&[1, 2, 3]), [1, 3]);
     assert_eq!(consumer.accept(&[4, 5]), [2, 4, 5]);
     assert_eq!(consumer.accept(&[6, 7, 8]), [6, 7, 8]);
-}
-
-/// The consumer side of the Java client.
-#[derive(Default)]
-struct Client {
-    sorts: bool,
-    is_non_blocking: bool,
-    priorities: BTreeMap<u64, u32>,
-    in_transit: VecDeque<u64>,
-    buffer: VecDeque<u64>,
-    taken: Vec<u64>,
-    delayed: VecDeque<Vec<u64>>,
-    recovered: BTreeSet<u64>,
-    finished: BTreeSet<u64>,
-    history: Vec<(&'static str, Vec<u64>)>,
-}
-
-impl Client {
-    fn dispatch(&mut self, consumer: &mut Consumer, priority: u32) {
-        let number = consumer.deliver(priority);
-        self.priorities.insert(number, priority);
-        self.in_transit.push_back(number);
-    }
-
-    fn take(&mut self) -> Option<u64> {
-        let rank = |at: &usize| (9 - self.priorities[&self.buffer[*at]]) * u32::from(self.sorts);
-        let next = (0..self.buffer.len()).min_by_key(rank)?;
-        self.buffer.remove(next)
-    }
-
-    fn acknowledge(&mut self, consumer: &mut Consumer) {
-        let taken = std::mem::take(&mut self.taken);
-        if !taken.is_empty() {
-            self.finished.extend(&taken);
-            self.history.push(("acknowledge", taken.clone()));
-            for removed in consumer.accept(&taken) {
-                assert!(
-                    self.finished.contains(&removed),
-                    "lost {removed}: {:?} with priorities {:?}",
-                    self.history,
-                    self.priorities
-                );
-            }
-        }
-    }
-
-    fn recover(&mut self, consumer: &mut Consumer) {
-        let taken = std::mem::take(&mut self.taken);
-        let Some(last) = taken.last() else { return };
-        if consumer.traits.announces_redeliveries || self.recovered.contains(last) {
-            let claim = consumer.claim(&taken);
-            consumer
-                .ranges
-                .note_local_redelivery(&claim, &consumer.outstanding);
-        }
-        self.recovered.extend(&taken);
-        self.history.push(("recover", taken.clone()));
-        if self.is_non_blocking {
-            self.delayed.push_back(taken);
-        } else {
-            self.buffer = taken.into_iter().chain(self.buffer.drain(..)).collect();
-        }
-    }
-}
-
-proptest! {
-    #![proptest_config(ProptestConfig {
-        cases: 5_000,
-        rng_seed: RngSeed::Fixed(1),
-        failure_persistence: None,
-        ..ProptestConfig::default()
-    })]
-
-    #[test]
-    fn nothing_unfinished_is_removed_and_nothing_finished_remains(
-        traits in prop::sample::select(&[CURRENT, OLD, DUPS_OK][..]),
-        (sorts, is_non_blocking) in any::<(bool, bool)>(),
-        levels in 1..4_u32,
-        steps in prop::collection::vec((0..16_u8, 0..6_u32), 0..120),
-    ) {
-        let mut consumer = Consumer::new(traits, &[]);
-        // Unannounced non-blocking redeliveries can produce the acknowledgements of an in-order client.
-        let is_non_blocking = is_non_blocking && traits.announces_redeliveries;
-        let mut client = Client { sorts, is_non_blocking, ..Client::default() };
-        let mut has_skipped = false;
-        for (step, priority) in steps {
-            match step {
-                0..4 => client.dispatch(&mut consumer, priority % levels),
-                4..7 => client.buffer.append(&mut client.in_transit),
-                7..12 => {
-                    let next = client.take();
-                    client.taken.extend(next);
-                }
-                12 => client.acknowledge(&mut consumer),
-                13 if traits.may_skip => has_skipped |= client.take().is_some(),
-                13 | 14 if !traits.may_skip => client.recover(&mut consumer),
-                _ => client.buffer.extend(client.delayed.pop_front().unwrap_or_default()),
-            }
-        }
-        client.buffer.append(&mut client.in_transit);
-        client.buffer.extend(client.delayed.drain(..).flatten());
-        while let Some(next) = client.take() {
-            client.taken.push(next);
-        }
-        client.acknowledge(&mut consumer);
-        prop_assert!(has_skipped || consumer.outstanding.is_empty());
-    }
-
-    /// The client has kept copies of the first deliveries from its last connection.
-    #[test]
-    fn stale_copies_remove_nothing_unfinished(
-        sorts in any::<bool>(),
-        stale in prop::collection::vec(0..3_u32, 1..4),
-        steps in prop::collection::vec((0..14_u8, 0..3_u32), 0..60),
-    ) {
-        let mut consumer = Consumer::new(RECONNECTED, &[]);
-        let mut client = Client { sorts, ..Client::default() };
-        for (number, priority) in (1_000..).zip(stale) {
-            client.priorities.insert(number, priority);
-            client.buffer.push_back(number);
-            client.dispatch(&mut consumer, priority);
-        }
-        for (step, priority) in steps {
-            match step {
-                0..3 => client.dispatch(&mut consumer, priority),
-                3..7 => client.buffer.extend(client.in_transit.pop_front()),
-                7..12 => {
-                    let next = client.take();
-                    client.taken.extend(next);
-                }
-                _ => client.acknowledge(&mut consumer),
-            }
-        }
-    }
 }
