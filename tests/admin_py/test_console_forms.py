@@ -232,6 +232,8 @@ def test_a_file_of_any_content_fits_the_form_and_a_larger_text_is_not_lost(conso
     assert console.submit("Send").startswith("Sent 1 message")
     assert node.get(f"/api/v1/message-body?kind=queue&name={name}&position=0").body == data
     console.open("send", name=name)
+    # The layout of a million visible lines can take the browser a minute.
+    page.evaluate("document.querySelector('[name=text]').style.display = 'none'")
     page.evaluate("document.querySelector('[name=text]').value = 'ä\\n'.repeat(1_000_000)")
     console.control("Send").click()
     expect(page.locator("#banner")).to_contain_text(re.compile("larger than 8 MiB|did not answer"))

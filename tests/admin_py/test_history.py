@@ -104,7 +104,7 @@ def test_filters_choose_the_entries(node, shop, name):
     counts = {"--outcome expired": 2, "--outcome purged --selector color='red'": 2, "--since 1h": 6, "--until 1h": 0}
     for flags, count in (counts | {f"--position {third}": 1, f"--from-position {third}": 3}).items():
         assert len(entries(node, name, *flags.split())) == count == replay(node, name, "--again", *flags.split())
-    for flags, error in {"--outcome lost": "unknown outcome", "--since then": "not a time"}.items():
+    for flags, error in {"--outcome mislaid": "unknown outcome", "--since then": "not a time"}.items():
         assert error in node.command("history", "list", name, *flags.split()).stderr
 
 
