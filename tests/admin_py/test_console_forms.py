@@ -285,7 +285,9 @@ def test_a_retry_reaches_only_the_failed_subscription_and_its_button_is_in_view(
 
 
 @pytest.mark.long
-def test_the_overview_names_a_consumer_that_is_stuck_beside_working_ones(node, name):
+def test_the_overview_names_a_consumer_that_is_stuck_beside_working_ones(start_broker, name):
+    # The overview names only a few queues, and the other tests leave stuck ones behind.
+    node = start_broker()
     with closing(Client(node.address("stomp"))) as stuck, closing(Client(node.address("stomp"))) as working:
         stuck.subscribe(f"/queue/{name}", ack="client", **{"activemq.prefetchSize": "1"})
         stuck.send(f"/queue/{name}", "held")
