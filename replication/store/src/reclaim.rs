@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use replicamq_log::pace::{self, Pace};
 
 use self::collector::Collector;
+use crate::directory::Directory;
 use crate::store::Progress;
 use crate::table::Table;
 use crate::{Aside, Pressure, aside};
@@ -29,6 +30,7 @@ pub(crate) struct Reclaimer {
     table: Arc<Table>,
     progress: Arc<Progress>,
     directory: PathBuf,
+    opened: Arc<Directory>,
     /// Whether RocksDB's automatic compactions are off for lack of space.
     is_paused: bool,
     /// The flushed sequence at the last attempt, and whether that attempt had space for any compaction.
@@ -38,13 +40,19 @@ pub(crate) struct Reclaimer {
 }
 
 impl Reclaimer {
-    pub(crate) fn new(table: Arc<Table>, progress: Arc<Progress>, directory: PathBuf) -> Self {
+    pub(crate) fn new(
+        table: Arc<Table>,
+        progress: Arc<Progress>,
+        directory: PathBuf,
+        opened: Arc<Directory>,
+    ) -> Self {
         Self {
             collector: Collector::new(&table),
             is_paused: table.opened_paused,
             table,
             progress,
             directory,
+            opened,
             attempted: None,
             next_attempt: pace::now(),
         }
@@ -80,7 +88,8 @@ impl Reclaimer {
     fn reclaim(&mut self) {
         let space = &self.progress.space;
         let free = space.measure(0);
-        if space.is_corrupt.load(Ordering::Acquire) {
+        // A lost directory measures as full, and RocksDB could still write to its open manifest.
+        if space.is_corrupt.load(Ordering::Acquire) || self.opened.check().is_err() {
             return;
         }
         let is_low = space.pressure() >= Pressure::Low;

@@ -173,7 +173,8 @@ impl Store {
             return Ok(());
         };
         let progress = Arc::clone(&self.progress);
-        let reclaimer = Reclaimer::new(table, progress, self.options.directory.clone());
+        let (path, opened) = (self.options.directory.clone(), Arc::clone(&self.directory));
+        let reclaimer = Reclaimer::new(table, progress, path, opened);
         let stop = self.spawn("replicamq-space", |stop| reclaimer.run(&stop))?;
         self.reclaimer = self.threads.pop().map(|thread| (stop, thread));
         Ok(())
