@@ -254,6 +254,10 @@ impl Directory {
         self.anchor.as_ref().map_or(Ok(()), Anchor::verify)
     }
 
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
     pub(crate) fn notes(&self) -> &Notes {
         &self.notes
     }

@@ -6,7 +6,6 @@
 mod collector;
 
 use std::convert::Infallible;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
@@ -29,8 +28,7 @@ const PAUSE_FACTOR: u32 = 4;
 pub(crate) struct Reclaimer {
     table: Arc<Table>,
     progress: Arc<Progress>,
-    directory: PathBuf,
-    opened: Arc<Directory>,
+    directory: Arc<Directory>,
     /// Whether RocksDB's automatic compactions are off for lack of space.
     is_paused: bool,
     /// The flushed sequence at the last attempt, and whether that attempt had space for any compaction.
@@ -43,8 +41,7 @@ impl Reclaimer {
     pub(crate) fn new(
         table: Arc<Table>,
         progress: Arc<Progress>,
-        directory: PathBuf,
-        opened: Arc<Directory>,
+        directory: Arc<Directory>,
     ) -> Self {
         Self {
             collector: Collector::new(&table),
@@ -52,7 +49,6 @@ impl Reclaimer {
             table,
             progress,
             directory,
-            opened,
             attempted: None,
             next_attempt: pace::now(),
         }
@@ -78,7 +74,7 @@ impl Reclaimer {
         space
             .store_bytes
             .store(self.table.bytes(), Ordering::Release);
-        if let Ok(aside) = Aside::of(&self.directory) {
+        if let Ok(aside) = Aside::of(self.directory.path()) {
             space
                 .spare_bytes
                 .store(aside.spare_bytes, Ordering::Release);
@@ -89,7 +85,7 @@ impl Reclaimer {
         let space = &self.progress.space;
         let free = space.measure(0);
         // A lost directory measures as full, and RocksDB could still write to its open manifest.
-        if space.is_corrupt.load(Ordering::Acquire) || self.opened.check().is_err() {
+        if space.is_corrupt.load(Ordering::Acquire) || self.directory.check().is_err() {
             return;
         }
         let is_low = space.pressure() >= Pressure::Low;
@@ -104,7 +100,7 @@ impl Reclaimer {
             return self.collector.step(&self.table, &self.progress.deletions);
         }
         // Rewriting a table frees nothing while a backup or a snapshot still links to it.
-        let pinned = aside::pinned_bytes(&self.directory).unwrap_or(0);
+        let pinned = aside::pinned_bytes(self.directory.path()).unwrap_or(0);
         let has_space = free >= pinned + space.compaction_bytes();
         let state = Some((self.progress.flushed.load(Ordering::Acquire), has_space));
         let began = pace::now();

@@ -5,6 +5,9 @@ use std::time::Duration;
 use super::{AdminError, AdminHandle};
 use crate::base::identity;
 
+/// How long a node's loop has for an answer.
+pub(super) const LOOP_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// A page appears without links to other nodes if the node loop takes longer.
 const PEERS_TIMEOUT: Duration = Duration::from_millis(500);
 

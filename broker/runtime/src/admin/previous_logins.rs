@@ -5,9 +5,9 @@ use replicamq_proto::admin::v1::{
     ListPreviousLoginsRequest, ListPreviousLoginsResponse, PreviousLogin,
 };
 
+use super::addresses::LOOP_TIMEOUT;
 use super::calls::rpc;
 use super::forward::forward;
-use super::reload::LOOP_TIMEOUT;
 use super::{AdminError, AdminHandle};
 
 impl AdminHandle {

@@ -15,6 +15,7 @@ use replicamq_proto::admin::v1::{NodeReload, ReloadRequest, ReloadResponse};
 use tokio::sync::{Mutex, Notify, watch};
 use tokio::time::{sleep, timeout};
 
+use super::addresses::LOOP_TIMEOUT;
 use super::audit::{Audit, custom};
 use super::calls::rpc;
 use super::definitions::Effective;
@@ -22,9 +23,6 @@ use super::forward::forward;
 use super::{AdminError, AdminHandle, drift};
 use crate::auth::Sources;
 use crate::config::{self, ConfigSource};
-
-/// How long a node's loop has for an answer.
-pub(super) const LOOP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How often a cluster node checks whether its user files have changed.
 const DIGEST_INTERVAL: Duration = Duration::from_secs(1);

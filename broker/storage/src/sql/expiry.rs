@@ -12,7 +12,7 @@ pub(super) struct Expiry {
     lease: Option<(u64, u64)>,
     /// The end of the holder's entry in the list of brokers, which it also renews during a long transaction.
     entry_ends_ms: u64,
-    /// What the lease had left when the holder last renewed its entry. A later jump of the clock does not change it.
+    /// The lease's remaining time at the holder's latest renewal of its entry. A later jump of the clock does not change it.
     left_at_entry_ms: Option<u64>,
     unchanged_since_ms: Option<u64>,
     /// The latest end that any reading of this lease has shown.

@@ -173,8 +173,7 @@ impl Store {
             return Ok(());
         };
         let progress = Arc::clone(&self.progress);
-        let (path, opened) = (self.options.directory.clone(), Arc::clone(&self.directory));
-        let reclaimer = Reclaimer::new(table, progress, path, opened);
+        let reclaimer = Reclaimer::new(table, progress, Arc::clone(&self.directory));
         let stop = self.spawn("replicamq-space", |stop| reclaimer.run(&stop))?;
         self.reclaimer = self.threads.pop().map(|thread| (stop, thread));
         Ok(())

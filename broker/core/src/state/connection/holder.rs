@@ -19,11 +19,6 @@ pub(crate) struct Holder {
 }
 
 impl Clients {
-    /// The subscription that holds a consumer's credit and deliveries. A consumer of several destinations has one for all.
-    pub(crate) fn head_of(&self, consumer: Key<Subscription>) -> Key<Subscription> {
-        self.subscriptions[consumer].head().unwrap_or(consumer)
-    }
-
     /// The holders of some messages of a feed, by sequence. It looks at each unacknowledged delivery at most once, and
     /// the memory limit of deliveries bounds their number.
     pub(crate) fn holders(

@@ -109,6 +109,11 @@ impl Clients {
         Some(share.head).filter(|head| *head != key)
     }
 
+    /// The subscription that holds a consumer's credit and deliveries. A consumer of several destinations has one for all.
+    pub(crate) fn head_of(&self, consumer: Key<Subscription>) -> Key<Subscription> {
+        self.subscriptions[consumer].head().unwrap_or(consumer)
+    }
+
     /// It waits for its turn; once is enough.
     pub(crate) fn line_up(&mut self, key: Key<Subscription>) {
         if let Some(share) = &mut self.subscriptions[key].share
