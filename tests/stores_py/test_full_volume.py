@@ -2,10 +2,12 @@
 
 import contextlib
 import itertools
+import os
 import random
 import shutil
 import socket
 import subprocess
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from tempfile import TemporaryDirectory
@@ -254,8 +256,10 @@ def test_impatient_producers_of_large_messages_do_not_fill_the_volume(groups, fi
 
 
 def test_unread_queues_leave_space_on_a_volume_that_other_files_nearly_fill(groups):
-    volume = mount(groups, 256)
-    (volume.path / "other").write_bytes(bytes(170 * MIB))
+    # The space for a short queue is proportional to the volume. Here it is about 30 small messages.
+    volume = mount(groups, 1024)
+    with (volume.path / "other").open("wb") as other:
+        os.posix_fallocate(other.fileno(), 0, 680 * MIB)
     group = standalone(groups, volume).start()
     (broker,) = group.brokers
     body = random.Random(3).randbytes(32 << 10).hex()
@@ -273,6 +277,10 @@ def test_unread_queues_leave_space_on_a_volume_that_other_files_nearly_fill(grou
             until("the producers are blocked", lambda: metric(broker, "blocked_producers") == 4)
             assert not metric(broker, "disk_short")
             group.send("/queue/healthy", ["x"] * 20)
+            # The limits fall once the store has written and measured the backlog.
+            time.sleep(2)
+            assert not metric(broker, "disk_short")
+            group.send("/queue/later", ["x"] * 20)
         finally:
             for client in clients:
                 client.socket.shutdown(socket.SHUT_RDWR)
