@@ -7,7 +7,6 @@ import random
 import shutil
 import socket
 import subprocess
-import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from tempfile import TemporaryDirectory
@@ -255,6 +254,20 @@ def test_impatient_producers_of_large_messages_do_not_fill_the_volume(groups, fi
     assert CLOSED not in broker.log()
 
 
+def await_settled_limit(broker, queue):
+    """The limit changes until the store has applied the backlog and measured the volume, as it does every 200 ms."""
+    limits = []
+
+    def is_settled():
+        (member,) = broker.status()["members"]
+        shown = broker.get(f"/api/v1/queues/{queue}").json()["limits"]
+        (limit,) = (one["max"] for one in shown if one["key"] == "queue_bytes_max")
+        limits.append(limit if member["applied"] == member["appended"] else None)
+        return limits[-3:] == [limit] * 3
+
+    until("the queue's limit has settled", is_settled, pause=0.5)
+
+
 def test_unread_queues_leave_space_on_a_volume_that_other_files_nearly_fill(groups):
     # The space for a short queue is proportional to the volume. Here it is about 30 small messages.
     volume = mount(groups, 1024)
@@ -277,8 +290,7 @@ def test_unread_queues_leave_space_on_a_volume_that_other_files_nearly_fill(grou
             until("the producers are blocked", lambda: metric(broker, "blocked_producers") == 4)
             assert not metric(broker, "disk_short")
             group.send("/queue/healthy", ["x"] * 20)
-            # The limits fall once the store has written and measured the backlog.
-            time.sleep(2)
+            await_settled_limit(broker, "healthy")
             assert not metric(broker, "disk_short")
             group.send("/queue/later", ["x"] * 20)
         finally:
