@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import os
 import re
 import shutil
 from abc import ABC, abstractmethod
@@ -230,6 +231,9 @@ class Group(ReplicaMQ):
 
 def cluster_on_unused_ports(folder: Path, configuration: str, owns_zookeeper: bool = False) -> Cluster:
     """Another process chooses a cluster's ports, and cannot know those of members that have not started."""
+    if os.environ.get("TEST_PORTS"):
+        # The processes of a lane share a counter, and a long suite uses the lane's ports more than once.
+        return Cluster(folder, configuration, owns_zookeeper)
     while True:
         cluster = Cluster(folder, configuration, owns_zookeeper)
         text = "".join(node.configuration.read_text() for node in cluster.nodes.values())
