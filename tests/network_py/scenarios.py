@@ -2,19 +2,13 @@
 
 import random
 from collections.abc import Callable
-from typing import Any
 
+from support.brokers.nodes import in_sync
 from support.clients.jms import Jms
 from support.networks.network import Group, Member, settle
 from support.networks.traffic import Durable, leave, numbered, remaining, take_and_leave
 
 Connect = Callable[[Member], Jms]
-
-
-def in_sync(status: dict[str, Any]) -> bool:
-    """Under continuous load, a replica may always be a few entries behind."""
-    roles = [it["role"] for it in status["members"] if it["connected"] and it["is_in_sync"]]
-    return sorted(roles) == ["master", "replica", "replica"]
 
 
 def fail_over_under_load(group: Group) -> None:

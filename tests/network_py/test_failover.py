@@ -5,8 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from scenarios import in_sync
-from support.brokers.nodes import until
+from support.brokers.nodes import in_sync, until
 from support.networks.ledger import Receiver, Sender, duplicates, missing
 from support.networks.network import settle
 from support.networks.traffic import Durable, quiet, remaining

@@ -21,6 +21,12 @@ from support.brokers.zookeeper import shared_zookeeper
 SMALL_SEGMENT = "8MiB"
 
 
+def in_sync(status: dict[str, Any]) -> bool:
+    """Under continuous load, a replica may always be a few entries behind."""
+    roles = [it["role"] for it in status["members"] if it["connected"] and it["is_in_sync"]]
+    return sorted(roles) == ["master", "replica", "replica"]
+
+
 def uses_small_segments(configuration: str) -> bool:
     """Keeps a test's broker from writing a spare log segment of 64 MiB, unless it has settings for the store.
 
