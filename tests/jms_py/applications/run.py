@@ -42,6 +42,7 @@ class Program:
         self.log = broker.folder / f"{first.client}.log"
         address = "{}:{}".format(*(broker.openwire if first.is_openwire else broker.amqp))
         options = ["-Xmx512m", "-Dorg.slf4j.simpleLogger.defaultLogLevel=off"]
+        options.append(f"-DreleasesClientIdsLate={isinstance(broker, ActiveMQ6)}")
         command = [*java(first.client), *options, "Applications", address, *map(str, applications)]
         with self.log.open("w") as log:
             pipe = subprocess.PIPE

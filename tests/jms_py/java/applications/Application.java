@@ -155,11 +155,8 @@ final class Application {
 
     /** Takes what a new instance of the application would receive. A missing message gets more time to appear. */
     private void collectRemaining() throws JMSException, InterruptedException {
-        Connection connection = Provider.connect(address, -1, false);
+        Connection connection = reconnect();
         try {
-            if (shape.isDurable()) {
-                connection.setClientID(name);
-            }
             Session session = connection.createSession(false, Session.AUTO_ACKNOWLEDGE);
             for (int i = 0; i < shape.destinations(); i++) {
                 consumer(session, i).setMessageListener(message -> attempt("collect", () -> {
@@ -173,6 +170,27 @@ final class Application {
             await(() -> hasPassed(start, tally.missing() == 0 ? COLLECT_SECONDS : IDLE_SECONDS));
         } finally {
             connection.close();
+        }
+    }
+
+    /** A busy ActiveMQ may still hold the client id of a connection that has closed. ReplicaMQ gets one attempt. */
+    private Connection reconnect() throws JMSException, InterruptedException {
+        long start = Clock.millis();
+        while (true) {
+            Connection connection = Provider.connect(address, -1, false);
+            try {
+                if (shape.isDurable()) {
+                    connection.setClientID(name);
+                }
+                return connection;
+            } catch (JMSException refusal) {
+                attempt("close", connection::close);
+                if (!Boolean.getBoolean("releasesClientIdsLate") || hasPassed(start, LIMIT_SECONDS)) {
+                    throw refusal;
+                }
+                log("reconnect", refusal);
+                Thread.sleep(POLL_MILLIS);
+            }
         }
     }
 
