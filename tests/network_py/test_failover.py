@@ -17,11 +17,22 @@ LONG_ROUNDS = 15
 FAULTS = [(victims, is_frozen) for victims in ("", "east", "west", "east west") for is_frozen in (False, True)]
 
 
+def await_doubt(east, west):
+    """Waits until east lacks confirmations of messages that west has. A slow test may see only the bridge's timeout."""
+    depth = west.depth("static")
+
+    def is_in_doubt():
+        peer = east.peer(west)
+        has_timed_out = not (peer and peer["bridges"])
+        return has_timed_out or (peer["unconfirmed"] and west.depth("static") > depth + 5)
+
+    until("messages are in doubt", is_in_doubt)
+
+
 def inject(east, west, link, victims, is_frozen):
     if is_frozen:
         link.freeze(outbound=False)
-        depth = west.depth("static")
-        until("messages are in doubt", lambda: west.depth("static") > depth + 5 and east.peer(west)["unconfirmed"])
+        await_doubt(east, west)
     groups = [group for group in (east, west) if group.name in victims]
     dead = {group: group.cluster.until("every replica is in sync", in_sync)["master"] for group in groups}
     for group, node in dead.items():
