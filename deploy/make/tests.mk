@@ -12,13 +12,13 @@ test-admin-long: SUITE_OPTIONS = --ignore tests/admin_py/test_tokens_kubernetes.
 
 BROKER_SUITES := test-compiled test-first-tier test-jms test-jms-cluster test-jms-long test-jms-sql test-memory test-kubernetes test-upgrade
 BROKER_SUITES += test-containers test-scripts test-manual test-deploy-long test-stores-py test-stores-long test-tokens-long test-soak-long
-BROKER_SUITES += test-jca test-jca-long test-systemd $(FOLDER_SUITES)
+BROKER_SUITES += test-jca test-jca-long $(FOLDER_SUITES)
 test test-ci test-long $(BROKER_SUITES): BIN = $(DEV_BIN)
 # The default depends on the core count, so the suites choose, and together cover both forms on any machine.
 test-stomp test-stomp-long test-stores-py test-jms-sql test-site: export REPLICAMQ_IO_THREADS ?= 0
 test-admin test-admin-long test-jms-long test-network test-protocols test-memory test-site-long: export REPLICAMQ_IO_THREADS ?= 2
 test-first-tier: export REPLICAMQ_IO_THREADS ?= $(if $(filter jms protocols_py,$(FOLDER)),2,0)
-test-install: REPLICAMQ_BIN = $(DIST_BIN)
+test-install test-systemd: REPLICAMQ_BIN = $(DIST_BIN)
 test-kubernetes test-jms: DEPS = tests
 
 # FIRST_TIER=only or omit divides a suite by tests/first-tier.txt.
@@ -216,8 +216,9 @@ test-containers: build-dev ## the image and the Compose files; fails without Doc
 	deploy/deps python
 	REPLICAMQ_TEST_ALL=1 $(PYTEST) --long $(wildcard $(patsubst %,tests/deploy_py/test_%.py,image compose*))
 
+# Under emulation, a TLS handshake of the tests' binary takes so long that three nodes cannot keep a master.
 .PHONY: test-systemd
-test-systemd: build-dev ## the .deb, its upgrade and the installation guide under a real systemd, in an emulated guest (needs root)
+test-systemd: dist ## the .deb, its upgrade and the installation guide under a real systemd, in an emulated guest (needs root)
 	deploy/deps guest
 	$(PYTEST) --long $(wildcard tests/deploy_py/test_systemd_*.py)
 
