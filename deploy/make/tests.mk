@@ -216,7 +216,7 @@ test-containers: build-dev ## the image and the Compose files; fails without Doc
 	deploy/deps python
 	REPLICAMQ_TEST_ALL=1 $(PYTEST) --long $(wildcard $(patsubst %,tests/deploy_py/test_%.py,image compose*))
 
-# Under emulation, a TLS handshake of the tests' binary takes so long that three nodes cannot keep a master.
+# Under emulation, the tests' binary is so slow that three nodes with TLS cannot keep a master.
 .PHONY: test-systemd
 test-systemd: dist ## the .deb, its upgrade and the installation guide under a real systemd, in an emulated guest (needs root)
 	deploy/deps guest

@@ -11,7 +11,7 @@ from contextlib import ExitStack
 import pytest
 
 from remote_session import SOURCES
-from support.brokers.nodes import Cluster, in_sync, until
+from support.brokers.nodes import Cluster, until
 from support.brokers.servers import accepts
 from support.java.maven import CLIENTS
 from support.seeds import SEED
@@ -63,7 +63,7 @@ def ask(applications, request):
 
 
 def kill_master(cluster):
-    master = cluster.until("every replica is in sync", in_sync)["master"]
+    master = cluster.in_sync()["master"]
     others = [node.address("openwire") for name, node in cluster.nodes.items() if name != master]
     cluster.kill(master)
     until("another node accepts clients", lambda: any(map(accepts, others)))

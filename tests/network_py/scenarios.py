@@ -3,7 +3,6 @@
 import random
 from collections.abc import Callable
 
-from support.brokers.nodes import in_sync
 from support.clients.jms import Jms
 from support.networks.network import Group, Member, settle
 from support.networks.traffic import Durable, leave, numbered, remaining, take_and_leave
@@ -13,8 +12,11 @@ Connect = Callable[[Member], Jms]
 
 def fail_over_under_load(group: Group) -> None:
     """Like `Group.fail_over`, but does not wait for a moment without replication lag."""
-    group.cluster.restart(group.kill_master())
-    group.cluster.until("every replica is in sync", in_sync)
+    dead = group.cluster.in_sync()["master"]
+    group.cluster.kill(dead)
+    group.cluster.master(besides=dead)
+    group.cluster.restart(dead)
+    group.cluster.in_sync()
 
 
 def queue_messages_follow_a_consumer(source: Member, target: Member, queue: str, persistent: str) -> None:

@@ -5,14 +5,14 @@ from contextlib import closing
 
 import pytest
 
-from support.brokers.nodes import in_sync, until
+from support.brokers.nodes import until
 from support.networks.ledger import Receiver, Sender, duplicates, missing
 from support.networks.network import settle
 from support.networks.traffic import Durable, quiet, remaining
 from support.seeds import SEED
 
 PROGRESS = 30
-LONG_ROUNDS = 15
+ROUNDS = 15
 # The groups whose master is killed, and whether confirmations are lost first. The link is cut if none is killed.
 FAULTS = [(victims, is_frozen) for victims in ("", "east", "west", "east west") for is_frozen in (False, True)]
 
@@ -31,10 +31,11 @@ def await_doubt(east, west):
 
 def inject(east, west, link, victims, is_frozen):
     if is_frozen:
+        east.bridged(west)
         link.freeze(outbound=False)
         await_doubt(east, west)
     groups = [group for group in (east, west) if group.name in victims]
-    dead = {group: group.cluster.until("every replica is in sync", in_sync)["master"] for group in groups}
+    dead = {group: group.cluster.in_sync()["master"] for group in groups}
     for group, node in dead.items():
         group.cluster.kill(node)
     if is_frozen or not dead:
@@ -46,7 +47,7 @@ def inject(east, west, link, victims, is_frozen):
 
 
 @pytest.mark.long
-def test_nothing_is_lost_duplicated_or_reordered(network, long):
+def test_nothing_is_lost_duplicated_or_reordered(network):
     """Four streams cross one duplex bridge.
 
     Nobody consumes `static` and the durable subscription until the faults have ended, so any repeated message in
@@ -66,7 +67,7 @@ def test_nothing_is_lost_duplicated_or_reordered(network, long):
     for sender in senders.values():
         network.callback(sender.worker.stopping.set)
 
-    faults = FAULTS * LONG_ROUNDS if long else [(victims, is_frozen) for victims, is_frozen in FAULTS if is_frozen]
+    faults = FAULTS * ROUNDS
     random.Random(SEED).shuffle(faults)
     print(f"SEED={SEED}")
     for receiver in (demand, *shared):
@@ -88,4 +89,5 @@ def test_nothing_is_lost_duplicated_or_reordered(network, long):
     assert duplicates(demand) == []
     assert missing(sent["/queue/shared"], *shared) == []
     assert duplicates(*shared) == []
+    assert "a repeated send" in west.log(), "no fault left a message in doubt"
     print(f"{len(faults)} faults, {sum(map(len, sent.values()))} messages")

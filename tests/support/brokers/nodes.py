@@ -21,12 +21,6 @@ from support.brokers.zookeeper import shared_zookeeper
 SMALL_SEGMENT = "8MiB"
 
 
-def in_sync(status: dict[str, Any]) -> bool:
-    """Under continuous load, a replica may always be a few entries behind."""
-    roles = [it["role"] for it in status["members"] if it["connected"] and it["is_in_sync"]]
-    return sorted(roles) == ["master", "replica", "replica"]
-
-
 def uses_small_segments(configuration: str) -> bool:
     """Keeps a test's broker from writing a spare log segment of 64 MiB, unless it has settings for the store.
 
@@ -194,6 +188,15 @@ class Cluster(LocalCluster):
         else:
             self.run("configure-beside", str(appended), str(shared_zookeeper().folder))
         self.nodes = {f"broker-{number}": Node(folder / f"node-{number}.toml") for number in (1, 2, 3)}
+
+    def in_sync(self) -> dict[str, Any]:
+        """Like `complete`, but allows replication lag, which never ends under continuous load."""
+
+        def is_in_sync(status: dict[str, Any]) -> bool:
+            roles = [it["role"] for it in status["members"] if it["connected"] and it["is_in_sync"]]
+            return sorted(roles) == ["master", "replica", "replica"]
+
+        return self.until("every replica is in sync", is_in_sync)
 
     def master_node(self) -> Node:
         return self.nodes[self.master()["master"]]

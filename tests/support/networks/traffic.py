@@ -28,7 +28,7 @@ def quiet(*members: ReplicaMQ) -> None:
 def remaining(consumer: Client, member: Member, destination: str, **headers: str) -> list[bytes]:
     """The bodies that the consumer receives before a marker, which this sends at the consumer's own broker."""
     member.send(destination, [END], **headers)
-    return list(iter(lambda: consumer.bodies(1)[0], END))
+    return list(iter(lambda: consumer.take_next().body, END))
 
 
 def shares(total: int, *consumers: Client) -> list[list[bytes]]:

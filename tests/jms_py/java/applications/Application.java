@@ -185,7 +185,8 @@ final class Application {
                 return connection;
             } catch (JMSException refusal) {
                 attempt("close", connection::close);
-                if (!Boolean.getBoolean("releasesClientIdsLate") || hasPassed(start, LIMIT_SECONDS)) {
+                boolean isIdInUse = String.valueOf(refusal.getMessage()).contains("already connected");
+                if (!isIdInUse || !Boolean.getBoolean("releasesClientIdsLate") || hasPassed(start, LIMIT_SECONDS)) {
                     throw refusal;
                 }
                 log("reconnect", refusal);
