@@ -7,8 +7,10 @@ use replicamq_harness::cluster::Cluster;
 use replicamq_harness::damage::{DROPPED, HURTS, largest, rot, rot_middle};
 use replicamq_harness::load::{self, Load};
 use replicamq_harness::stomp::{Client, Frame};
+use replicamq_harness::wait;
 
 const QUEUE: &str = "/queue/backlog";
+const LOG_ONLY: &str = "the log is intact";
 const REPLACED: &str = "snapshot installed in place of the damaged store";
 
 /// Bodies that RocksDB cannot compress.
@@ -109,10 +111,14 @@ fn a_master_that_reads_a_bad_block_leaves_its_role_to_the_only_other_node() {
     cluster.nodes[damaged].says("this node is master");
 
     // Its consumer is disconnected at the bad block, and acknowledges nothing.
-    // The master may also read ahead, and close its port before the consumer connects.
-    let mut client = Client::connect(cluster.addresses()[damaged]);
+    // The master opens its port after that log line. It may also read ahead, and close the port again.
+    let mut client = None;
+    wait::until("the master has a client or has found the damage", || {
+        client = Client::connect(cluster.addresses()[damaged]).ok();
+        (client.is_some() || cluster.nodes[damaged].log().contains(LOG_ONLY)).then_some(())
+    });
     drop(client.as_mut().map(|it| it.subscribe(QUEUE)));
-    cluster.nodes[damaged].says("the log is intact");
+    cluster.nodes[damaged].says(LOG_ONLY);
     drop(client);
     cluster.nodes[damaged].says(REPLACED);
     cluster.nodes[intact].says("this node is master");
