@@ -235,9 +235,21 @@ fn a_store_without_a_reserve_starts_by_deleting_old_log_segments() {
         return;
     };
     let count = VOLUME_BYTES / 8 / BODY_BYTES;
-    send_numbered(&mut broker.start(&[]), count);
+    // By default, a standalone broker may have deleted every old segment already.
+    let retention = ["--log-retention-bytes", "64MiB"];
+    send_numbered(&mut broker.start(&retention), count);
+    until_status(broker.admin, "the tables hold half of it", |now| {
+        now["members"][0]["store_bytes"].as_u64() >= u64::try_from(count * BODY_BYTES / 2).ok()
+    });
     broker.kill();
-    fs::remove_file(broker.volume.0.join("data/RESERVE")).unwrap();
+    let data = broker.volume.0.join("data");
+    fs::remove_file(data.join("RESERVE")).unwrap();
+    for entry in fs::read_dir(data.join("generation-1/log")).unwrap() {
+        let path = entry.unwrap().path();
+        if path.extension().is_some_and(|kind| kind == "spare") {
+            fs::remove_file(path).unwrap();
+        }
+    }
     broker.volume.fill();
     broker.start(&[]);
     consume_numbered(broker.stomp, count);

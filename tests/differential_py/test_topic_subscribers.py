@@ -4,7 +4,6 @@ import pytest
 
 from observations import drain
 from support.activemq.xml_file import policies
-from support.clients.stomp import WAIT_SECONDS
 from variation import scenario
 
 
@@ -22,7 +21,7 @@ def survivors(broker, limit, eviction="oldestMessageEvictionStrategy", prefetch=
         client.send(topic, text, priority=priority, symbol=symbol, timestamp=ord(text))
     bodies = b""
     while not bodies.endswith(b"e"):
-        frame = client.inbox.wait(len(bodies) + 1, WAIT_SECONDS)[len(bodies)]
+        frame = client.take_next()
         bodies += frame.body
         client.ack(frame)
     return bodies.lstrip(b"-")

@@ -68,8 +68,7 @@ def until_marker(client, destination):
     client.send(destination, "marker")
     bodies = []
     while bodies[-1:] != ["marker"]:
-        frame = client.inbox.wait(client.taken + 1, WAIT_SECONDS)[client.taken]
-        client.taken += 1
+        frame = client.take_next()
         client.ack(frame)
         bodies.append(frame.body.decode().strip())
     return bodies[:-1]

@@ -6,7 +6,7 @@ from contextlib import ExitStack, closing
 import pytest
 
 from support.activemq.xml_file import policies
-from support.clients.stomp import WAIT_SECONDS, Client
+from support.clients.stomp import Client
 from test_xml import Broker, apache
 
 LIMIT = '<pendingMessageLimitStrategy><constantPendingMessageLimitStrategy limit="20"/></pendingMessageLimitStrategy>'
@@ -37,7 +37,7 @@ def send(producer, count, size):
 def numbers_until(subscriber, last):
     numbers = []
     while last not in numbers[-1:]:
-        frame = subscriber.inbox.wait(len(numbers) + 1, WAIT_SECONDS)[len(numbers)]
+        frame = subscriber.take_next()
         numbers.append(int(frame.headers["number"]))
         subscriber.connection.ack(frame.headers["ack"])
     return numbers

@@ -4,19 +4,10 @@ import random
 from collections.abc import Callable
 
 from support.clients.jms import Jms
-from support.networks.network import Group, Member, settle
+from support.networks.network import Member, settle
 from support.networks.traffic import Durable, leave, numbered, remaining, take_and_leave
 
 Connect = Callable[[Member], Jms]
-
-
-def fail_over_under_load(group: Group) -> None:
-    """Like `Group.fail_over`, but does not wait for a moment without replication lag."""
-    dead = group.cluster.in_sync()["master"]
-    group.cluster.kill(dead)
-    group.cluster.master(besides=dead)
-    group.cluster.restart(dead)
-    group.cluster.in_sync()
 
 
 def queue_messages_follow_a_consumer(source: Member, target: Member, queue: str, persistent: str) -> None:

@@ -211,7 +211,7 @@ def test_nothing_is_lost_when_either_end_is_killed(network, dialer):
     senders = {queue: Sender(source, queue, receivers[queue]) for queue, (source, _) in routes.items()}
     for sender in senders.values():
         network.callback(sender.worker.stopping.set)
-    for fault in (lambda: None, lambda: scenarios.fail_over_under_load(group), lambda: (apache.stop(), apache.start())):
+    for fault in (lambda: None, lambda: group.fail_over(under_load=True), lambda: (apache.stop(), apache.start())):
         fault()
         for receiver in receivers.values():
             receiver.progress(LEAD_MAX + 20)

@@ -5,7 +5,6 @@ from functools import partial
 
 import pytest
 
-from scenarios import fail_over_under_load
 from support.brokers.nodes import until
 from support.clients import mqtt
 from support.clients.workers import Ledger, MqttWorker, amqp_worker, connect_once, stomp_worker
@@ -62,7 +61,7 @@ def test_the_workers_finish_every_job(network, long):
 
     for group in (west, east) * (15 if long else 1):
         progress()
-        fail_over_under_load(group)
+        group.fail_over(under_load=True)
     progress()
     sent = {name: set(sender.finish()) for name, sender in senders.items()}
     for name, jobs in sent.items():

@@ -216,17 +216,22 @@ class Group(ReplicaMQ):
     def stop(self) -> None:
         self.cluster.run("stop", quiet=True)
 
-    def kill_master(self) -> str:
+    def kill_master(self, under_load: bool = False) -> str:
         """Sends SIGKILL, waits for another master, and returns the name of the dead node."""
-        dead: str = self.cluster.complete()["master"]
+        dead = self._settled_master(under_load)
         self.cluster.kill(dead)
         self.cluster.master(besides=dead)
         return dead
 
-    def fail_over(self) -> None:
+    def fail_over(self, under_load: bool = False) -> None:
         """Kills the master, and restarts it as a replica."""
-        self.cluster.restart(self.kill_master())
-        self.cluster.complete()
+        self.cluster.restart(self.kill_master(under_load))
+        self._settled_master(under_load)
+
+    def _settled_master(self, under_load: bool) -> str:
+        """Waits for the replicas. Under load, a moment without replication lag may never come."""
+        master: str = (self.cluster.in_sync() if under_load else self.cluster.complete())["master"]
+        return master
 
 
 def cluster_on_unused_ports(folder: Path, configuration: str, owns_zookeeper: bool = False) -> Cluster:
