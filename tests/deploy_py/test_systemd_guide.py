@@ -3,6 +3,7 @@
 import json
 import re
 import tomllib
+from contextlib import ExitStack
 
 import pytest
 
@@ -90,8 +91,10 @@ class Guide:
 
 @pytest.fixture(scope="module")
 def guide(tmp_path_factory, deb):
-    with booted(tmp_path_factory.mktemp("machine"), {"replicamq.deb": deb}) as machine:
+    folder = tmp_path_factory.mktemp("machine")
+    with booted(folder, {"replicamq.deb": deb}) as machine, ExitStack() as stack:
         guide = Guide(machine)
+        stack.callback(guide.hosts.save_journals, folder)
         guide.run(f"ln -s {FILES}/replicamq.deb replicamq_0_amd64.deb")
         first, on_each_host, last = INSTALLATION
         guide.run(f"scp replicamq_*.deb {guide.hosts.names[3]}:")

@@ -4,6 +4,7 @@ The guest itself is the workstation.
 """
 
 import shlex
+from pathlib import Path
 
 from cluster_handle import until
 from support.guest import WAIT_SECONDS
@@ -56,3 +57,9 @@ class GuestHosts:
 
     def power_off(self, name: str) -> None:
         self.workstation.shell(f"systemctl kill --signal=KILL host-{self.names.index(name) + 1}")
+
+    def save_journals(self, folder: Path) -> None:
+        """Reads the journals' files, so that a host that is down or overloaded is included."""
+        for number, name in enumerate(self.names, start=1):
+            command = f"journalctl --no-pager --output=short-precise --root=/hosts/{number}/root --merge"
+            (folder / f"{name}.journal").write_text(self.workstation.guest.attempt(command)[1])
