@@ -242,9 +242,15 @@ fn a_briefly_slow_master_stays() {
 
 #[test]
 fn equally_noisy_disks_cause_no_handover() {
-    check_slow(&[250, 400, 1_500].map(Slowness::NoisyDisks), |it| {
-        it.elections.is_empty() && it.sends > 0
-    });
+    use Slowness::{NoisyDisks, SpikyDisks};
+    let kinds = [
+        NoisyDisks(250),
+        NoisyDisks(400),
+        NoisyDisks(1_500),
+        SpikyDisks(400),
+        SpikyDisks(600),
+    ];
+    check_slow(&kinds, |it| it.elections.is_empty() && it.sends > 0);
 }
 
 /// Each survivor claims at most once, and the election waits for at most these two writes.

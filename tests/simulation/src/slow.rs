@@ -35,6 +35,8 @@ pub enum Slowness {
     MostlyMasterDisk(u64),
     /// Half of the syncs of each disk.
     NoisyDisks(u64),
+    /// One in three syncs of each disk, so that a replica's last sync is usually far below its mean.
+    SpikyDisks(u64),
     /// One replica's disk.
     ReplicaDisk(u64),
     /// One replica's link, under traffic that never lets it draw level.
@@ -213,6 +215,9 @@ fn inject(world: &mut World, slowness: Slowness, first: usize) {
             }
             Slowness::NoisyDisks(ms) => {
                 (node.extra_sync_us, node.fast_sync_ppm) = (ms * 1_000, 500_000);
+            }
+            Slowness::SpikyDisks(ms) => {
+                (node.extra_sync_us, node.fast_sync_ppm) = (ms * 1_000, 670_000);
             }
             Slowness::ReplicaDisk(ms) if index == (first + 1) % size => {
                 node.extra_sync_us = ms * 1_000;
